@@ -4,6 +4,7 @@
 //! command line, `HOURMARK_MAX_FUTURE` in the environment. The first value that is found counts, in the order flag,
 //! environment, file, default. The help of `hourmark start` and `docs/configuration.md` are printed from [`SETTINGS`].
 
+mod memory;
 mod settings;
 mod units;
 
@@ -71,9 +72,22 @@ impl Config {
         environment: impl Fn(&str) -> Option<String>,
         file: Option<&Path>,
     ) -> Result<Config, Error> {
-        let mut config = Config::default();
-        if let Some(path) = file {
-            config.take_file(path)?;
+        let file = file.map(|path| read_table(path).map(|table| (path, table))).transpose()?;
+        // Some defaults follow from `memory_max`, so that is read first.
+        let memory_max = Config::read(Config::default(), flags, &environment, file.as_ref())?.memory_max;
+        let config = Config::read(Config::within(memory_max), flags, &environment, file.as_ref())?;
+        config.validate()?;
+        Ok(config)
+    }
+
+    fn read(
+        mut config: Config,
+        flags: &Flags,
+        environment: impl Fn(&str) -> Option<String>,
+        file: Option<&(&Path, toml::Table)>,
+    ) -> Result<Config, Error> {
+        if let Some((path, table)) = file {
+            config.take_file(path, table)?;
         }
         for setting in SETTINGS {
             let variable = setting.variable();
@@ -84,7 +98,6 @@ impl Config {
                 config.take(setting, values, &setting.flag())?;
             }
         }
-        config.validate()?;
         Ok(config)
     }
 
@@ -156,11 +169,8 @@ impl Config {
         Ok(())
     }
 
-    fn take_file(&mut self, path: &Path) -> Result<(), Error> {
-        let text =
-            std::fs::read_to_string(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-        let table: toml::Table = text.parse().map_err(|source| Error::NotToml { path: path.to_owned(), source })?;
-        for (name, value) in &table {
+    fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
+        for (name, value) in table {
             let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
                 return Err(Error::UnknownSetting { path: path.to_owned(), name: name.clone() });
             };
@@ -177,6 +187,11 @@ impl Config {
             why,
         })
     }
+}
+
+fn read_table(path: &Path) -> Result<toml::Table, Error> {
+    let text = std::fs::read_to_string(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+    text.parse().map_err(|source| Error::NotToml { path: path.to_owned(), source })
 }
 
 /// Converts the value of a TOML key into the texts that a flag would have.

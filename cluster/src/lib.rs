@@ -57,7 +57,7 @@ pub use error::Error;
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use membership::command::Standing;
 pub use membership::state::SLOTS;
-pub use partition::{AppendError, Appended, ReadError, Replica};
+pub use partition::{AppendError, Appended, ReadError, ReaderPosition, Replica};
 pub use raft::seed_consensus;
 pub use router::{CallError, Target};
 pub use state_machine::{

@@ -79,6 +79,12 @@ pub trait DeferredWork: Send {
     /// How much is left, in any unit.
     fn remaining(&self) -> usize;
 
+    /// Whether it may begin. Until then it waits, and so do entries that wait for it: that slows the log down to what the state
+    /// can take. A new leader does not wait for it.
+    fn is_ready(&self) -> bool {
+        true
+    }
+
     /// Does about a millisecond of it; the last step may take longer. Returns the answer when nothing is left.
     fn step(&mut self) -> io::Result<Option<Bytes>>;
 }

@@ -8,9 +8,9 @@
 
 use super::arguments::Arguments;
 use super::filling::{Filling, Overtaken};
+use super::imports::Imports;
 use super::messages::{AggregatorMessage, Read};
 use super::partition::{Partition, ProposeError};
-use super::progress::Progress;
 use super::watermark::Watermark;
 use super::window_table::WindowTable;
 use crate::domain::SketchConfig;
@@ -18,7 +18,7 @@ use crate::format::{Checkpoint, CheckpointAnswer, Consumed, Entry, OpenSelection
 use crate::metrics::AggregateMetrics;
 use bytes::Bytes;
 use cluster::environment::Backoff;
-use cluster::{Committed, Offset, Payload, Term};
+use cluster::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
@@ -65,6 +65,8 @@ pub struct State {
     before_idleness_ms: Option<u64>,
     /// Both tables are full: pulling waits for the answer to the checkpoint under way.
     waits_for_room: bool,
+    /// The offset at which the second table was half full, while the first is still under way.
+    half_full_at: Option<Offset>,
     /// Reads whose offset has not been folded yet.
     reads: Vec<Read>,
     last_checkpoint: Instant,
@@ -101,10 +103,12 @@ impl Actor for Aggregator {
                 table: arguments.empty_table(through),
                 watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
                 folded: through,
+                imports: Imports::default(),
             },
             under_way: None,
             before_idleness_ms: None,
             waits_for_room: false,
+            half_full_at: None,
             reads: Vec::new(),
             last_checkpoint: now.checked_sub(phase).unwrap_or(now),
             last_event: now,
@@ -127,6 +131,7 @@ impl Actor for Aggregator {
                 myself.cast(AggregatorMessage::Wake)?;
             }
             AggregatorMessage::Read(read) => state.read(read, &myself)?,
+            AggregatorMessage::ReadRefused => state.expect_reads(),
         }
         Ok(())
     }
@@ -203,6 +208,7 @@ impl State {
             }
         }
         self.arguments.progress.folded(self.filling.folded);
+        self.arguments.progress.set_behind(more || self.waits_for_room);
         self.bound_lag();
         self.answer_reads();
         if more && !self.waits_for_room {
@@ -215,11 +221,13 @@ impl State {
     async fn fold(&mut self, mut entries: VecDeque<Committed>) -> Result<VecDeque<Committed>, Overtaken> {
         let (entries_before, counted_before) = (self.filling.table.entries(), self.filling.table.tally().counted);
         let bytes: usize = entries.iter().map(payload_bytes).sum();
-        if bytes <= INLINE_BYTES_MAX {
-            self.filling.fold(&mut entries, &self.arguments)?;
+        let under_way = self.under_way.as_ref().map(|under_way| under_way.table.clone());
+        if bytes <= INLINE_BYTES_MAX && !self.arguments.partition.store_may_wait() {
+            self.filling.fold(&mut entries, under_way.as_deref(), &self.arguments)?;
         } else {
             let (mut filling, arguments) = (self.filling.take(), self.arguments.clone());
-            let fold = move || filling.fold(&mut entries, &arguments).map(|()| (filling, entries));
+            let fold =
+                move || filling.fold(&mut entries, under_way.as_deref(), &arguments).map(|()| (filling, entries));
             (self.filling, entries) = self.arguments.environment.tasks.blocking(fold).await?;
         }
         if self.filling.table.entries() > entries_before {
@@ -284,12 +292,12 @@ impl State {
         };
         self.under_way = Some(UnderWay { base: self.base, through, table });
         self.base = Some(through);
+        self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
         let proposal = Proposal {
             partition: self.arguments.partition.clone(),
             term: self.arguments.term,
             timeout: self.arguments.settings.propose_timeout,
-            progress: self.arguments.progress.clone(),
             metrics: self.arguments.metrics.clone(),
         };
         let (aggregator, tasks) = (myself.clone(), self.arguments.environment.tasks.clone());
@@ -311,6 +319,9 @@ impl State {
     fn checkpoint_done(&mut self, answer: Result<CheckpointAnswer, ProposeError>) -> Result<(), ActorProcessingErr> {
         let under_way = self.under_way.take().ok_or("an answer without a checkpoint under way")?;
         self.before_idleness_ms = None;
+        self.half_full_at = None;
+        self.arguments.progress.set_waits_for_log(false);
+        self.bound_lag();
         let metrics = &self.arguments.metrics;
         if !matches!(answer, Ok(CheckpointAnswer::Applied) | Err(ProposeError::Unfit(_))) {
             metrics.checkpoints_failed.inc();
@@ -326,10 +337,24 @@ impl State {
         }
     }
 
-    /// While reads are expected, new events wait if folding is far behind, because a read waits until all events before it are
-    /// folded. At other times the log takes all it can.
-    fn bound_lag(&self) {
-        self.arguments.partition.bound_lag(self.filling.folded.filter(|_| self.has_recent_read()));
+    /// Tells the log how far folding has come, so that new events wait if it is far behind.
+    ///
+    /// A read waits until all events before it are folded, and with both tables full it would wait for a whole checkpoint. So
+    /// while reads are expected, the log is held when the second table is half full. The other half is for what is on its way.
+    fn bound_lag(&mut self) {
+        let is_half_full = self.filling.table.bytes() >= self.arguments.settings.checkpoint_bytes / 2;
+        if self.under_way.is_some() && is_half_full {
+            self.half_full_at = self.half_full_at.or(self.filling.folded);
+        }
+        let is_awaited = self.has_recent_read();
+        let offset = self.half_full_at.filter(|_| is_awaited).or(self.filling.folded);
+        self.arguments.partition.bound_lag(ReaderPosition { offset, is_awaited });
+    }
+
+    fn expect_reads(&mut self) {
+        self.last_read = Some(Instant::now());
+        self.arguments.progress.set_small_pull(false);
+        self.bound_lag();
     }
 
     fn has_recent_read(&self) -> bool {
@@ -338,9 +363,7 @@ impl State {
 
     /// Answers a read, or keeps it until its offset has been folded.
     fn read(&mut self, read: Read, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
-        self.last_read = Some(Instant::now());
-        self.arguments.progress.set_small_pull(false);
-        self.bound_lag();
+        self.expect_reads();
         if self.filling.folded >= read.after {
             self.answer(read);
         } else {
@@ -381,7 +404,6 @@ struct Proposal {
     partition: Arc<dyn Partition>,
     term: Term,
     timeout: Duration,
-    progress: Arc<Progress>,
     metrics: AggregateMetrics,
 }
 
@@ -395,8 +417,7 @@ impl Proposal {
     ) -> Result<CheckpointAnswer, ProposeError> {
         self.metrics.checkpoint_bytes.inc_by(entry.len() as u64);
         let mut backoff = Backoff::new(REFUSED_PAUSE_MIN, REFUSED_PAUSE_MAX);
-        self.progress.set_waits_for_log(true);
-        let answer = loop {
+        loop {
             match self.partition.propose(self.term, entry.clone(), Instant::now() + self.timeout).await {
                 Err(ProposeError::NotAppended(reason)) if !is_gone(aggregator) => {
                     self.metrics.checkpoints_failed.inc();
@@ -405,9 +426,7 @@ impl Proposal {
                 answer => break answer,
             }
             sleep(backoff.next_wait()).await;
-        };
-        self.progress.set_waits_for_log(false);
-        answer
+        }
     }
 }
 

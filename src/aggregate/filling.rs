@@ -1,9 +1,11 @@
 //! The table that an aggregator is filling, and how log entries are folded into it.
 
 use super::arguments::Arguments;
+use super::imports::Imports;
 use super::watermark::Watermark;
-use super::window_table::WindowTable;
-use crate::format::{self, DELTA_RATIO, Entry, EventsEntry, Quarantined};
+use super::window_table::{EarlierHours, History, WindowTable};
+use crate::domain::{AppId, Hour};
+use crate::format::{self, Checkpoint, DELTA_RATIO, Entry, EventsEntry, Quarantined};
 use bytes::Bytes;
 use cluster::{Committed, HISTORY, Offset, Payload};
 use std::collections::VecDeque;
@@ -26,21 +28,36 @@ pub struct Filling {
     pub watermark: Watermark,
     /// The last entry that was folded.
     pub folded: Option<Offset>,
+    /// Which old events are not late.
+    pub imports: Imports,
 }
 
 impl Filling {
     /// Takes everything, to fold on another thread, and leaves an empty table.
     pub fn take(&mut self) -> Filling {
-        Filling { table: std::mem::take(&mut self.table), ..*self }
+        Filling { table: std::mem::take(&mut self.table), imports: std::mem::take(&mut self.imports), ..*self }
     }
 
-    /// Folds entries from the front of the queue until it is empty or the table has no room for the next one.
-    pub fn fold(&mut self, entries: &mut VecDeque<Committed>, arguments: &Arguments) -> Result<(), Overtaken> {
+    /// Folds entries from the front of the queue until it is empty or the table has no room for the next one. `under_way`: the
+    /// table before this one, if it may not be in the stored rollups yet.
+    pub fn fold(
+        &mut self,
+        entries: &mut VecDeque<Committed>,
+        under_way: Option<&WindowTable>,
+        arguments: &Arguments,
+    ) -> Result<(), Overtaken> {
+        let earlier = |app: &AppId, hour: Hour| {
+            // If the store cannot be read, the event is late. It is counted either way.
+            let stored = arguments.progress.reading_store(|| arguments.partition.stored_hours_near(app, hour));
+            let mut hours = stored.unwrap_or_else(|_| vec![hour]);
+            hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
+            hours
+        };
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;
             assert_eq!(offset, self.folded.map_or(Offset(0), Offset::next), "entries are folded in order, each once");
             if let Payload::Data(payload) = entry.payload {
-                self.fold_one(offset, payload, arguments)?;
+                self.fold_one(offset, payload, &earlier, arguments)?;
             }
             self.folded = Some(offset);
         }
@@ -61,10 +78,20 @@ impl Filling {
     }
 
     /// Folds one entry. Sets it aside if it cannot be read, or if aggregators died folding it.
-    fn fold_one(&mut self, offset: Offset, payload: Bytes, arguments: &Arguments) -> Result<(), Overtaken> {
-        let events = match Entry::decode(&payload) {
-            Ok(Entry::Events(events)) => events,
-            Ok(Entry::Checkpoint(_)) => return Ok(()),
+    fn fold_one(
+        &mut self,
+        offset: Offset,
+        payload: Bytes,
+        earlier: &EarlierHours<'_>,
+        arguments: &Arguments,
+    ) -> Result<(), Overtaken> {
+        let read = match Entry::checkpoint(&payload) {
+            Some(checkpoint) => Checkpoint::check(checkpoint).map(|()| None),
+            None => EventsEntry::decode(&payload).map(Some),
+        };
+        let events = match read {
+            Ok(Some(events)) => events,
+            Ok(None) => return Ok(()),
             Err(error) => {
                 self.quarantine(offset, 0, &error.to_string(), payload);
                 return Ok(());
@@ -74,7 +101,7 @@ impl Filling {
             self.quarantine(offset, events.events(), "folding it ended the aggregator again and again", payload);
             return Ok(());
         }
-        if let Err(error) = self.fold_events(offset, &payload, &events, arguments)? {
+        if let Err(error) = self.fold_events(offset, &payload, &events, earlier, arguments)? {
             self.quarantine(offset, events.events(), &error.to_string(), payload);
         }
         Ok(())
@@ -86,13 +113,16 @@ impl Filling {
         offset: Offset,
         payload: &[u8],
         events: &EventsEntry,
+        earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<Result<(), format::Error>, Overtaken> {
         arguments.progress.folding(offset);
         tracing::debug!(target: HISTORY, offset = offset.0, hash = crc32c::crc32c(payload), "folding");
         let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);
-        let folded = acceptance
-            .map(|acceptance| self.table.fold(events, &acceptance, &mut self.watermark, &arguments.settings.sketch));
+        let history = History { imports: &mut self.imports, earlier };
+        let folded = acceptance.map(|acceptance| {
+            self.table.fold_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
+        });
         arguments.progress.not_folding();
         folded
     }

@@ -54,6 +54,8 @@ pub enum AggregatorMessage {
     CheckpointDone(Result<CheckpointAnswer, ProposeError>),
     /// Reads open windows.
     Read(Read),
+    /// A read was refused, because it would have waited too long.
+    ReadRefused,
 }
 
 /// A read of open windows, answered once the aggregator has folded everything up to `after`.

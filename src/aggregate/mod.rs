@@ -15,9 +15,11 @@
 mod aggregator;
 mod arguments;
 mod filling;
+mod imports;
 mod messages;
 mod node_supervisor;
 mod open_apps;
+mod pace;
 mod partition;
 mod partition_supervisor;
 mod progress;
@@ -42,6 +44,7 @@ use node_supervisor::{NodeArguments, NodeSupervisor};
 use ractor::{Actor, ActorRef};
 use registry::Registry;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -61,6 +64,9 @@ pub enum ReadError {
     /// The aggregator did not fold far enough in time, ended meanwhile, or has too many reads waiting.
     #[error("the aggregator did not answer in time")]
     NoAnswer,
+    /// The aggregator would need about this long to fold far enough, which is beyond the deadline.
+    #[error("the aggregator is {0:?} behind")]
+    Behind(Duration),
 }
 
 impl Aggregation {
@@ -104,6 +110,12 @@ impl Aggregation {
         let running = self.registry.get(partition).ok_or(ReadError::NotAggregating)?;
         let _permit = running.reads.try_acquire().map_err(|_| ReadError::NoAnswer)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
+        if let Some(time) = after.and_then(|after| running.progress.time_to_fold(after)).filter(|time| *time > timeout)
+        {
+            // So that the log waits for the aggregator from now on, and a later read can be answered.
+            let _ = running.aggregator.cast(AggregatorMessage::ReadRefused);
+            return Err(ReadError::Behind(time));
+        }
         let asked =
             running.aggregator.call(|reply| AggregatorMessage::Read(Read { after, selection, reply }), Some(timeout));
         match asked.await {

@@ -137,6 +137,11 @@ impl OpenApp {
         windows.0
     }
 
+    /// The hours that have an event, in no order, some of them several times.
+    pub fn filled_hours(&self) -> impl Iterator<Item = Hour> {
+        self.windows.0.iter().map(|(hour, _)| *hour).chain(self.pending.iter().map(|event| event.hour))
+    }
+
     /// The first and the last hour that has an event.
     pub fn span(&self) -> Option<(Hour, Hour)> {
         let windows = self.windows.0.first().zip(self.windows.0.last()).map(|((first, _), (last, _))| (*first, *last));

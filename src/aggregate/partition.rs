@@ -2,11 +2,11 @@
 //!
 //! `src/node` implements it with `cluster::Replica` and the stored rollups, the tests with a log in memory.
 
-use crate::domain::Acceptance;
+use crate::domain::{Acceptance, AppId, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{Committed, Offset, PartitionId, Term};
+use cluster::{Committed, Offset, PartitionId, ReaderPosition, Term};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -21,8 +21,8 @@ pub trait Partition: Send + Sync + 'static {
     /// Applied entries from `from` on: about `bytes_max` bytes at most, but at least one entry if there is any.
     async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>>;
 
-    /// Makes new entries wait while the log is far ahead of `folded`; `None` lifts this limit.
-    fn bound_lag(&self, folded: Option<Offset>);
+    /// Makes new entries wait while the log is far ahead of `folded`.
+    fn bound_lag(&self, folded: ReaderPosition);
 
     /// The largest entry that the log takes, in bytes.
     fn entry_bytes_max(&self) -> usize;
@@ -36,6 +36,14 @@ pub trait Partition: Send + Sync + 'static {
 
     /// The offset and the watermark that applied checkpoints have reached.
     fn consumed(&self) -> Consumed;
+
+    /// Some hours in which the app has a stored rollup: at least the nearest ones before `hour` and from it on. May read the disk.
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>>;
+
+    /// Whether that may block for milliseconds now.
+    fn store_may_wait(&self) -> bool {
+        false
+    }
 
     /// Which parts of the entry at `offset` count; `None` if the entry does not lie between `consumed` and `applied`.
     fn acceptance(&self, offset: Offset) -> Option<Acceptance>;

@@ -189,7 +189,8 @@ impl State {
         let (Some(running), Some(leading)) = (&mut self.running, &self.leading) else { return };
         let folded = running.progress.last_folded();
         let applied = *leading.partition.applied().borrow();
-        if folded != running.seen || folded >= applied || running.progress.waits_for_log() {
+        let is_waiting = running.progress.take_store_reads() || running.progress.waits_for_log();
+        if folded != running.seen || folded >= applied || is_waiting {
             if folded != running.seen {
                 self.deaths_in_a_row = 0;
             }

@@ -46,4 +46,9 @@ impl Settings {
             stall_after: Duration::from_secs(30),
         }
     }
+
+    /// The same with smaller checkpoints, if one of each partition would take more than `bytes` together.
+    pub fn within(self, bytes: usize, partitions: usize) -> Settings {
+        Settings { checkpoint_bytes: (bytes / partitions.max(1)).clamp(self.pull_bytes, self.checkpoint_bytes), ..self }
+    }
 }

@@ -1,5 +1,6 @@
 //! The actors against a log in memory: what is folded, what survives a death, who takes over.
 
+mod history;
 mod reads;
 
 use super::partition_supervisor::DEATHS_MAX;
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use cluster::environment::{
     SystemClock, SystemDisk, SystemEntropy, TaskRunner, Tasks, TcpNetwork, ThreadPool, WallClock, Work, lock,
 };
-use cluster::{Committed, LogPosition, NodeId, Payload};
+use cluster::{Committed, LogPosition, NodeId, Payload, ReaderPosition};
 use futures::future::BoxFuture;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -31,7 +32,7 @@ struct Script {
     proposals_refused: AtomicU32,
     checks_refused: AtomicU32,
     entry_bytes_max: AtomicUsize,
-    lag_bound: watch::Sender<Option<Offset>>,
+    lag_bound: watch::Sender<ReaderPosition>,
 }
 
 #[derive(Default)]
@@ -56,7 +57,7 @@ impl Script {
             proposals_refused: AtomicU32::new(0),
             checks_refused: AtomicU32::new(0),
             entry_bytes_max: AtomicUsize::new(ENTRY_BYTES_MAX),
-            lag_bound: watch::channel(None).0,
+            lag_bound: watch::Sender::default(),
         })
     }
 
@@ -120,7 +121,7 @@ impl Partition for Script {
         Ok(committed.collect())
     }
 
-    fn bound_lag(&self, folded: Option<Offset>) {
+    fn bound_lag(&self, folded: ReaderPosition) {
         self.lag_bound.send_replace(folded);
     }
 
@@ -163,6 +164,10 @@ impl Partition for Script {
     fn consumed(&self) -> Consumed {
         let state = self.state.lock().unwrap();
         Consumed { through: state.consumed, watermark_ms: state.watermark_ms }
+    }
+
+    fn stored_hours_near(&self, app: &AppId, _: Hour) -> std::io::Result<Vec<Hour>> {
+        Ok(lock(&self.state).rollups.keys().filter(|(of, _)| of == app).map(|(_, hour)| *hour).collect())
     }
 
     fn acceptance(&self, offset: Offset) -> Option<Acceptance> {

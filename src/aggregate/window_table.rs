@@ -3,9 +3,10 @@
 //! A table holds *deltas*: what a stretch of the log adds to the stored rollups. Deltas may be merged in any order. What matters
 //! is that each entry is folded into exactly one table whose checkpoint is applied.
 
+use super::imports::{Arrival, Imports};
 use super::open_apps::{OpenApps, PENDING_MAX, Pending};
 use super::watermark::Watermark;
-use crate::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, Rollup, SketchConfig};
+use crate::domain::{Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
 use crate::format::{self, AppHours, AppSelection, Batch, EventsEntry, Quarantined, Tally};
 use std::ops::Range;
 
@@ -21,6 +22,17 @@ pub struct WindowTable {
     pending_max: usize,
     /// See [`WindowTable::bytes`].
     bytes: usize,
+}
+
+/// Returns hours of an app that got events before a table began: at least the nearest ones before an hour and from it on.
+pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> Vec<Hour> + 'a;
+
+/// What came before a table, as far as it decides which events are late.
+pub struct History<'a> {
+    /// The imports that are under way.
+    pub imports: &'a mut Imports,
+    /// The hours that had events.
+    pub earlier: &'a EarlierHours<'a>,
 }
 
 impl Default for WindowTable {
@@ -44,12 +56,25 @@ impl WindowTable {
         WindowTable { pending_max: 1, ..WindowTable::default() }
     }
 
-    /// Folds the parts of an entry that count, and advances the watermark by their events. An event is late if its window was
-    /// sealed before this entry.
-    ///
-    /// An error leaves the table as it was: all batches are decoded and checked before the first event is folded.
+    /// Folds an entry into a table that nothing came before, see [`WindowTable::fold_after`].
     pub fn fold(
         &mut self,
+        entry: &EventsEntry,
+        acceptance: &Acceptance,
+        watermark: &mut Watermark,
+        config: &SketchConfig,
+    ) -> Result<(), format::Error> {
+        let history = History { imports: &mut Imports::default(), earlier: &|_, _| Vec::new() };
+        self.fold_after(history, entry, acceptance, watermark, config)
+    }
+
+    /// Folds the parts of an entry that count, and advances the watermark by their events. An event is late if its window was
+    /// sealed before this entry, unless it is [imported](super::imports).
+    ///
+    /// An error leaves the table as it was: all batches are decoded and checked before the first event is folded.
+    pub(super) fn fold_after(
+        &mut self,
+        mut history: History<'_>,
         entry: &EventsEntry,
         acceptance: &Acceptance,
         watermark: &mut Watermark,
@@ -65,13 +90,13 @@ impl WindowTable {
             if batch.events() != u64::from(part.events) {
                 return Err(format::Error::Invalid("events entry", "number of events"));
             }
-            batches.push(batch);
+            batches.push((part, batch));
         }
-        let counted: u64 = batches.iter().map(Batch::events).sum();
+        let counted: u64 = batches.iter().map(|(_, batch)| batch.events()).sum();
         let (stamp_ms, sealed_hours) = (entry.stamp_ms, watermark.sealed_hours());
-        let mut pass = Pass { stamp_ms, sealed_hours, watermark, config };
-        for batch in batches {
-            batch.for_each_app(|app_id, events| self.fold_app(app_id, events, &mut pass));
+        for (part, batch) in batches {
+            let mut pass = Pass { arrival: Arrival { part, stamp_ms, sealed_hours }, watermark, config };
+            batch.for_each_app(|app_id, events| self.fold_app(app_id, events, &mut pass, &mut history));
         }
         self.tally.counted += counted;
         self.tally.duplicate += entry.events() - counted;
@@ -134,6 +159,11 @@ impl WindowTable {
         self.apps.find(app.as_str()).map_or_else(Vec::new, |app| app.deltas(hours, config))
     }
 
+    /// The hours in which it has events of the app, in no order.
+    pub(super) fn filled_hours(&self, app: &AppId) -> impl Iterator<Item = Hour> {
+        self.apps.find(app.as_str()).into_iter().flat_map(|app| app.filled_hours())
+    }
+
     /// Whether it holds any events of the app.
     pub fn knows(&self, app: &AppId) -> bool {
         self.apps.find(app.as_str()).is_some()
@@ -153,10 +183,22 @@ impl WindowTable {
     }
 
     /// Folds one app's events: buffers them, and records them in their windows whenever the buffer is full.
-    fn fold_app(&mut self, app_id: &str, events: &[(EventTime, ResponseTime)], pass: &mut Pass<'_>) {
+    fn fold_app(
+        &mut self,
+        app_id: &str,
+        events: &[(EventTime, ResponseTime)],
+        pass: &mut Pass<'_>,
+        history: &mut History<'_>,
+    ) {
         let (app, is_new) = self.apps.find_or_insert(app_id);
         if is_new {
             self.bytes += app_id.len() + 4;
+        }
+        let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
+        let mut gaps = None;
+        if events.iter().any(|(time, _)| time.0 < sealed_hours * MS_PER_HOUR) {
+            let filled = |id: &AppId, hour| (history.earlier)(id, hour).into_iter().chain(app.filled_hours()).collect();
+            gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
         let mut rest = events;
         while !rest.is_empty() {
@@ -165,9 +207,10 @@ impl WindowTable {
             rest = others;
             self.bytes -= app.pending_bytes();
             app.add(events.iter().map(|(time, value)| {
-                pass.watermark.observe(*time, pass.stamp_ms);
+                pass.watermark.observe(*time, stamp_ms);
                 let hour = time.hour();
-                let is_late = u64::from(hour.0) < pass.sealed_hours;
+                let is_late =
+                    u64::from(hour.0) < sealed_hours && !gaps.as_ref().is_some_and(|gaps| gaps.contains(hour));
                 self.late += u64::from(is_late);
                 Pending { hour, is_late, value: *value }
             }));
@@ -179,11 +222,9 @@ impl WindowTable {
     }
 }
 
-/// What is needed to fold the events of one entry.
+/// What is needed to fold the events of one part.
 struct Pass<'a> {
-    stamp_ms: u64,
-    /// Windows before this hour were sealed when the entry came.
-    sealed_hours: u64,
+    arrival: Arrival<'a>,
     watermark: &'a mut Watermark,
     config: &'a SketchConfig,
 }

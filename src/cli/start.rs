@@ -142,7 +142,8 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
         // A dropped sender means to stop, too.
         let _ = stopped.await;
     };
-    let engine = Engine::Sled { data_directory: config.data_dir.clone().into() };
+    let engine =
+        Engine::Sled { data_directory: config.data_dir.clone().into(), cache_bytes: config.store_cache_bytes() };
     let mut node = std::pin::pin!(node::run(config, environment, engine, shutdown, announce));
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),

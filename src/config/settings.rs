@@ -38,6 +38,8 @@ pub struct Config {
     pub replication_factor: u16,
     /// Bound of a quantile's relative error; fixed when the cluster is created.
     pub relative_accuracy: f64,
+    /// The memory that caches and buffers are sized for.
+    pub memory_max: usize,
     /// Largest body of one request after decompression.
     pub body_bytes_max: usize,
     /// Bodies and batches that may be held in memory at once.
@@ -84,6 +86,7 @@ impl Default for Config {
             partitions: 3,
             replication_factor: 3,
             relative_accuracy: 0.01,
+            memory_max: 512 << 20,
             body_bytes_max: 16 << 20,
             inflight_bytes_max: 256 << 20,
             request_deadline: Duration::from_secs(10),
@@ -202,7 +205,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "event_age_max",
         what: "How old an event may be by this node's clock; older ones are refused with `timestamp_out_of_range`.",
-        why: "late events amend old hours, so history can be loaded at any time; a limit protects against senders \
+        why: "old events go to their hours, so history can be loaded at any time; a limit protects against senders \
               with wrong clocks",
         empty_default: "",
         is_basic: false,
@@ -249,6 +252,16 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Ratio(|config| &mut config.relative_accuracy, 0.01..=0.1),
     },
     Setting {
+        name: "memory_max",
+        what: "The memory that the node sizes its caches and buffers for, however many rollups it stores: an import is \
+               slowed down to stay within it. It is a budget, not a limit that ends the process: with all buffers for \
+               requests and answers full at once, a node takes more.",
+        why: "enough for the running hour of 100,000 apps; with more apps, more memory saves writing them at each checkpoint",
+        empty_default: "",
+        is_basic: false,
+        kind: Kind::Bytes(|config| &mut config.memory_max, 256 * MIB..=128 * GIB),
+    },
+    Setting {
         name: "body_bytes_max",
         what: "Largest body of one request, after decompression; larger ones are refused with 413.",
         why: "some 190,000 events; larger bodies gain no speed and hold memory longer. At least two lines of the longest kind",
@@ -261,7 +274,7 @@ pub const SETTINGS: &[Setting] = &[
         what: "Memory for all requests in progress. If it is used up, further requests are refused with 429 and \
                `Retry-After`. If it is nearly used up, events for a partition that does not answer are refused with \
                503, so that others have room.",
-        why: "enough for many large bodies at once, and well below the memory of a small machine",
+        why: "half of `memory_max`, which it follows unless it is set: enough for many large bodies at once",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.inflight_bytes_max, 2 * MIB..=64 * GIB),
@@ -354,7 +367,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "cache_bytes",
         what: "Memory for answers to repeated questions; 0 is none.",
-        why: "room for some twenty thousand rollups and as many finished answers",
+        why: "an eighth of `memory_max`, which it follows unless it is set: room for some twenty thousand rollups and as \
+              many finished answers",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.cache_bytes, 0..=64 * GIB),

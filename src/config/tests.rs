@@ -161,3 +161,10 @@ fn configuration_page_equals_the_settings() {
     let page = std::fs::read_to_string(&path).unwrap();
     assert!(page == documentation(), "docs/configuration.md is stale: run with UPDATE=1 to rewrite it");
 }
+
+#[test]
+fn buffers_follow_memory_max_unless_they_are_set() {
+    let file = file("cache_bytes = \"64MiB\"\n");
+    let config = Config::load(&flags(&[("memory_max", "256MiB")]), nothing, Some(file.path())).unwrap();
+    assert_eq!((config.inflight_bytes_max, config.cache_bytes), (128 << 20, 64 << 20));
+}

@@ -4,6 +4,7 @@
 //! `tests/golden`. `docs/formats.md` lists all layouts.
 
 mod batch;
+mod block;
 mod checkpoint;
 pub mod codec;
 mod entry;
@@ -14,6 +15,7 @@ mod rollup;
 mod token;
 
 pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+pub use block::{Block, Encoded, Unpacked};
 pub use checkpoint::{Checkpoint, CheckpointAnswer, CheckpointReader, Consumed, DELTA_RATIO, Quarantined, Tally};
 pub use codec::Error;
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EventsEntry, PARTS_MAX, Part};

@@ -12,14 +12,14 @@
 //! The bin with key `k` counts the values with `floor(ln(ms) / ln(gamma)) = k`, where `gamma = (1 + a) / (1 - a)`. The relative accuracy
 //! `a` is a setting of the cluster, and not in the bytes.
 //!
-//! A stored row is a sealed layout (version 1, CRC32C) of: revision (varint), the rollup.
+//! A stored rollup is a sealed layout (version 1, CRC32C) of: revision (varint), the rollup.
 
 use super::codec::{self, Error, Reader, put_varint, unzigzag, zigzag};
 use crate::domain::{BINS_MAX, EXACT_VALUES_MAX, ResponseTime, Rollup, Sketch, Values};
 use bytes::Bytes;
 
 const LAYOUT: &str = "rollup";
-const VERSION: u8 = 1;
+pub(super) const VERSION: u8 = 1;
 
 /// A rollup as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,6 +60,12 @@ fn bytes_about(values: &Values) -> usize {
 
 /// Appends a rollup.
 pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
+    put_in(out, rollup, 1);
+}
+
+/// Like [`put`], with exact values in units of `unit_ns`, which must divide them.
+#[inline(always)]
+pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, unit_ns: u64) {
     out.push(u8::from(matches!(rollup.values(), Values::Sketch(_))));
     put_varint(out, u128::from(rollup.late()));
     match rollup.values() {
@@ -67,7 +73,7 @@ pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
             put_varint(out, values.len() as u128);
             let mut before = 0;
             for value in values {
-                put_varint(out, u128::from(value - before));
+                put_varint(out, u128::from((value - before) / unit_ns));
                 before = *value;
             }
         }
@@ -89,9 +95,14 @@ pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
 
 /// Reads a rollup and checks that its numbers are consistent.
 pub fn take(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
+    take_in(reader, 1)
+}
+
+/// Reads what [`put_in`] wrote.
+pub(super) fn take_in(reader: &mut Reader<'_>, unit_ns: u64) -> Result<Rollup, Error> {
     let (kind, late) = (reader.byte()?, reader.varint()?);
     let rollup = match kind {
-        0 => Rollup::of_exact(late, take_exact(reader)?),
+        0 => Rollup::of_exact(late, take_exact(reader, unit_ns)?),
         1 => {
             let sum_ns = reader.varint_128()?;
             let (min, max) = (ResponseTime(reader.varint()?), ResponseTime(reader.varint()?));
@@ -102,7 +113,7 @@ pub fn take(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
     rollup.ok_or(reader.invalid("combination of numbers"))
 }
 
-fn take_exact(reader: &mut Reader<'_>) -> Result<Vec<u64>, Error> {
+fn take_exact(reader: &mut Reader<'_>, unit_ns: u64) -> Result<Vec<u64>, Error> {
     let count = reader.length()?;
     if count > EXACT_VALUES_MAX {
         return Err(reader.invalid("number of values"));
@@ -111,7 +122,8 @@ fn take_exact(reader: &mut Reader<'_>) -> Result<Vec<u64>, Error> {
     let mut values = Vec::with_capacity(count);
     for _ in 0..count {
         before = before.checked_add(reader.varint()?).ok_or_else(|| reader.invalid("value"))?;
-        values.push(before);
+        // What overflows is above the largest response time, and refused as such.
+        values.push(before.saturating_mul(unit_ns));
     }
     Ok(values)
 }

@@ -125,7 +125,7 @@ impl Node {
         let http_limits = Limits { request_timeout, ..http_limits }.within(config.open_files_max);
         let server = server.serve(starting.clone().routes(metrics.clone()), http_limits);
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
-        let policy = Policy { interval: config.write_out_interval, ..Policy::default() };
+        let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
         let host =
             Arc::new(ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting.clone()));
         let cluster = Cluster::start(environment.clone(), cluster_config(config, &http_address), host.clone()).await;
@@ -142,7 +142,7 @@ impl Node {
             Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone() });
         #[cfg(debug_assertions)]
         let stored = planted::stored(stored);
-        let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone() };
+        let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let lateness = Duration::from_millis(settings.lateness_ms);
         host.answer_by(LedPartitions::new(stored.clone(), Arc::new(open), settings.sketch(), lateness));
         let query_settings = query::Settings {
@@ -194,7 +194,8 @@ async fn start_aggregation(
     #[cfg(debug_assertions)]
     let settings = planted::sketches(settings);
     let lateness = Duration::from_millis(settings.lateness_ms);
-    let bounds = aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval);
+    let bounds = aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
+        .within(config.checkpoints_bytes(), cluster.partitions().len());
     let (found, stored) = (cluster.clone(), store.clone());
     let find: aggregate::FindPartition = Arc::new(move |id| {
         let (replica, state) = (found.replica(id)?, stored.find(id)?);

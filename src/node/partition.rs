@@ -1,12 +1,12 @@
 //! Implements the partition that `aggregate` reads and checkpoints: a replica of the log with its state machine.
 
 use crate::aggregate::{self, ProposeError};
-use crate::domain::Acceptance;
+use crate::domain::{Acceptance, AppId, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use crate::rollup::PartitionState;
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{AppendError, Committed, Offset, Replica, Term};
+use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use std::io;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -29,7 +29,7 @@ impl aggregate::Partition for LedPartition {
         self.replica.tail(from, bytes_max).await
     }
 
-    fn bound_lag(&self, folded: Option<Offset>) {
+    fn bound_lag(&self, folded: ReaderPosition) {
         self.replica.bound_lag(folded);
     }
 
@@ -54,6 +54,14 @@ impl aggregate::Partition for LedPartition {
 
     fn consumed(&self) -> Consumed {
         self.state.consumed()
+    }
+
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>> {
+        Ok(self.state.reader().hours_near(app, hour)?)
+    }
+
+    fn store_may_wait(&self) -> bool {
+        self.state.reader().may_wait()
     }
 
     fn acceptance(&self, offset: Offset) -> Option<Acceptance> {

@@ -1,6 +1,6 @@
 //! Implements the partitions, leaders and stored rollups that `query` reads.
 
-use crate::aggregate::Aggregation;
+use crate::aggregate::{self, Aggregation};
 use crate::domain::Hour;
 use crate::format::{AppSelection, HourSelection, OpenSelection, OpenWindows, StoredApps, StoredHours, StoredSummary};
 use crate::query::{AskError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
@@ -37,6 +37,8 @@ pub struct OpenReads {
     pub cluster: Cluster,
     /// Has the open windows.
     pub aggregation: Aggregation,
+    /// Knows how many events are not aggregated yet.
+    pub store: Store,
 }
 
 #[async_trait]
@@ -53,7 +55,13 @@ impl LeaderReads for OpenReads {
             error => ReadError::Unavailable(error.to_string()),
         })?;
         let windows = self.aggregation.open_windows(partition, Some(barrier), selection, deadline).await;
-        windows.map_err(|error| ReadError::Unavailable(error.to_string()))
+        windows.map_err(|error| match error {
+            aggregate::ReadError::Behind(time) => {
+                let events = self.store.find(partition).map_or(0, |state| state.figures().lag_events);
+                ReadError::behind(partition, events, time)
+            }
+            error => ReadError::Unavailable(error.to_string()),
+        })
     }
 }
 

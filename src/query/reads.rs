@@ -13,6 +13,7 @@ use crate::format::{
 use async_trait::async_trait;
 use cluster::{Offset, PartitionId};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Reads the stored rows of this node's replicas: everything up to `consumed`.
@@ -82,4 +83,26 @@ pub enum ReadError {
     /// The replica's store cannot be read.
     #[error("the replica cannot be read: {0}")]
     Failed(String),
+}
+
+/// How the reason of [`ReadError::behind`] begins. It is no variant of its own, because nodes of earlier versions could not read that.
+const BEHIND: &str = "aggregation is behind";
+
+impl ReadError {
+    /// The leader would need about `time` to fold what was acked before the question. `events` are not in its stored rollups.
+    pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
+        ReadError::Unavailable(format!(
+            "{BEHIND}: partition {partition} has {events} events left, and needs about {} s for them; ask again then, or \
+             with consistency=local for what is stored so far",
+            time.as_secs().max(1)
+        ))
+    }
+
+    /// The reason, if this is [`ReadError::behind`]: asking again before the deadline is in vain.
+    pub(super) fn behind_reason(&self) -> Option<&str> {
+        match self {
+            ReadError::Unavailable(reason) if reason.starts_with(BEHIND) => Some(reason),
+            _ => None,
+        }
+    }
 }

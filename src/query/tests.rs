@@ -493,6 +493,16 @@ async fn an_answer_that_makes_no_sense_is_not_passed_on() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_far_behind_is_not_asked_again() {
+    let (fake, asked) = (Fake::new(1), tokio::time::Instant::now());
+    let behind = ReadError::behind(PartitionId(0), 7_000_000, std::time::Duration::from_secs(40));
+    fake.set_leaders(Leaders::Send(encode_answer(&Err(behind))));
+    let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
+    assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
+    assert!(seen.json().to_string().contains("7000000 events left, and needs about 40 s"));
+}
+
 fn version() -> Version {
     Version { revision: 1, count: 1, late: 0, state: HourState::Open }
 }

@@ -7,14 +7,13 @@
 use super::error::Error;
 use super::identities::Header;
 use super::keys;
-use super::load;
 use super::quarantine;
-use super::recent::Recent;
+use super::recent::{AppRows, Recent};
 use super::recent_row::RecentRow;
 use super::state::{Condition, DeltaCounts, Inner, PartitionState, Shared};
 use super::summary::row_hash;
 use super::tail::{EntryKind, Events, TailEntry};
-use crate::domain::{CLOCK_AHEAD_MAX_MS, Rollup};
+use crate::domain::{AppId, CLOCK_AHEAD_MAX_MS, Hour, Rollup};
 use crate::format::{Checkpoint, CheckpointAnswer, CheckpointReader, Entry, EventsEntry, StoredRollup};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -164,7 +163,7 @@ impl Shared {
             generation,
             checkpoint,
             counts: DeltaCounts::default(),
-            merged: Vec::new(),
+            merged: Merged::default(),
         }))
     }
 
@@ -174,7 +173,7 @@ impl Shared {
         position: LogPosition,
         checkpoint: &Checkpoint,
         counts: &DeltaCounts,
-        merged: Vec<Merged>,
+        merged: Merged,
     ) -> Result<Bytes, Error> {
         let mut recent = self.lock_recent();
         let checked = {
@@ -185,11 +184,13 @@ impl Shared {
             inner.check_tally(checkpoint, counts)
         };
         // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
-        let (digest, rollups) = if checked.is_ok() { put(&mut recent, merged) } else { (0, 0) };
+        if checked.is_ok() {
+            merged.apps.into_iter().for_each(|rows| recent.put(rows));
+        }
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
-            inner.summary.rows_digest ^= digest;
-            inner.summary.rollups += rollups;
+            inner.summary.rows_digest ^= merged.digest;
+            inner.summary.rollups += merged.new_rows;
             inner.quarantine(checkpoint, &mut recent);
             inner.recent_dirty = recent.dirty();
             inner.consume(checkpoint)
@@ -201,6 +202,9 @@ impl Shared {
         }
         inner.summary.checkpoint = Some(position.offset.0);
         inner.is_changing = false;
+        if let Some(share) = inner.used_up_share() {
+            share.used_up.notify_one();
+        }
         let consumed = inner.summary.reached();
         drop(inner);
         drop(recent);
@@ -214,39 +218,10 @@ impl Shared {
         self.consumed.send_replace(consumed);
         Ok(CheckpointAnswer::Applied.encode())
     }
-
-    /// Merges a delta into its row. `row`: the row if it is in memory, otherwise it is read from the store.
-    fn merge(
-        &self,
-        generation: keys::Generation,
-        suffix: Vec<u8>,
-        row: Option<RecentRow>,
-        delta: Rollup,
-    ) -> Result<Merged, Error> {
-        let row = match row {
-            Some(row) => Some(row),
-            None => self.read_row(generation, &suffix).inspect_err(|error| self.report(generation, error))?,
-        };
-        let (old_hash, row) = match row {
-            Some(row) => (Some(row.hash()), row.with(&suffix, delta, &self.sketch)),
-            None => (None, RecentRow::new(&suffix, StoredRollup { revision: 1, rollup: delta })),
-        };
-        Ok(Merged { suffix, old_hash, row })
-    }
-
-    /// Reads a row from the store.
-    pub(super) fn read_row(&self, generation: keys::Generation, suffix: &[u8]) -> Result<Option<RecentRow>, Error> {
-        let Some(value) = self.rows.get(&self.key(generation, suffix))? else { return Ok(None) };
-        let stored = StoredRollup::decode(&value).map_err(|error| load::damaged(self.id, suffix, error))?;
-        Ok(Some(RecentRow::new(suffix, stored)))
-    }
 }
 
-/// Deltas that are looked up and then merged together: few enough to stay in the processor's cache.
-const MERGED_TOGETHER: usize = 64;
-
-/// Groups of [`MERGED_TOGETHER`] deltas in one step.
-const MERGES_A_STEP: usize = 4;
+/// Deltas in one step.
+const STEP_DELTAS: usize = 256;
 
 /// The merging of a checkpoint, in steps. Entries of events are applied in between, but no other checkpoint, and no snapshot is
 /// installed. The state does not change before the last step.
@@ -258,12 +233,19 @@ struct Merging {
     /// How many events the deltas count so far.
     counts: DeltaCounts,
     /// The merged rows so far.
-    merged: Vec<Merged>,
+    merged: Merged,
 }
 
 impl DeferredWork for Merging {
     fn remaining(&self) -> usize {
         self.checkpoint.remaining()
+    }
+
+    /// Waits for the write-out of earlier checkpoints, unless that fails: the log takes nothing more then, and a leader that
+    /// waited here could not begin to answer.
+    fn is_ready(&self) -> bool {
+        let inner = self.shared.lock();
+        inner.used_up_share().is_none() || inner.has_failed_write || inner.condition != Condition::Sound
     }
 
     fn step(&mut self) -> io::Result<Option<Bytes>> {
@@ -279,40 +261,53 @@ impl DeferredWork for Merging {
 
 impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
-        for _ in 0..MERGES_A_STEP {
-            let deltas = match self.next_deltas() {
-                Ok(deltas) => deltas,
+        let mut apps: Vec<(AppId, Vec<(Hour, Rollup)>)> = Vec::new();
+        let mut read = 0;
+        while read < STEP_DELTAS {
+            let (app, hour, delta) = match self.checkpoint.next_delta() {
+                Ok(Some(next)) => next,
+                Ok(None) => break,
                 Err(error) => return Ok(Some(self.shared.unreadable(self.position, &error))),
             };
-            let is_last = deltas.len() < MERGED_TOGETHER;
-            self.merge(deltas)?;
-            if is_last {
-                return self.finish().map(Some);
+            read += 1;
+            self.counts.add(app, hour, &delta);
+            match apps.last_mut() {
+                Some((last, deltas)) if last == app => deltas.push((hour, delta)),
+                _ => apps.push((app.clone(), vec![(hour, delta)])),
             }
         }
-        Ok(None)
-    }
-
-    /// The next [`MERGED_TOGETHER`] deltas, fewer at the end, with the suffixes of their rows.
-    fn next_deltas(&mut self) -> Result<Vec<(Vec<u8>, Rollup)>, crate::format::Error> {
-        let mut deltas = Vec::with_capacity(MERGED_TOGETHER);
-        while deltas.len() < MERGED_TOGETHER
-            && let Some((app, hour, delta)) = self.checkpoint.next_delta()?
-        {
-            self.counts.add(app, hour, &delta);
-            deltas.push((keys::rollup(app, hour), delta));
+        for (app, deltas) in apps {
+            self.merge(app, deltas).inspect_err(|error| self.shared.report(self.generation, error))?;
         }
-        Ok(deltas)
+        if read < STEP_DELTAS { self.finish().map(Some) } else { Ok(None) }
     }
 
-    /// Merges deltas with their rows. Holds the lock of `recent` only to look the rows up.
-    fn merge(&mut self, deltas: Vec<(Vec<u8>, Rollup)>) -> Result<(), Error> {
-        let rows: Vec<_> = {
+    /// Merges an app's deltas with their rows. Holds the lock of `recent` only to look the rows up.
+    fn merge(&mut self, app: AppId, deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
+        let in_memory: Vec<Option<RecentRow>> = {
             let recent = self.shared.lock_recent();
-            deltas.iter().map(|(suffix, _)| recent.get(suffix).cloned()).collect()
+            let find = recent.of_app(&app);
+            deltas.iter().map(|(hour, _)| find(*hour).cloned()).collect()
         };
-        for ((suffix, delta), row) in deltas.into_iter().zip(rows) {
-            self.merged.push(self.shared.merge(self.generation, suffix, row, delta)?);
+        // The store is read after memory: a row leaves memory only when the store has it.
+        let missing = deltas.iter().zip(&in_memory).filter(|(_, row)| row.is_none());
+        let missing: Vec<Hour> = missing.map(|((hour, _), _)| *hour).collect();
+        let mut stored = self.shared.blocks(self.generation).find(&app, &missing)?.into_iter().peekable();
+        let (mut suffix, mut rows) = (keys::rollup(&app, Hour(0)), Vec::with_capacity(deltas.len()));
+        for ((hour, delta), old) in deltas.into_iter().zip(in_memory) {
+            keys::set_hour(&mut suffix, hour);
+            let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == hour)?.1)));
+            let row = match &old {
+                Some(old) => old.with(&suffix, delta, &self.shared.sketch),
+                None => RecentRow::new(&suffix, StoredRollup { revision: 1, rollup: delta }),
+            };
+            self.merged.new_rows += u64::from(old.is_none());
+            self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
+            rows.push((hour, row));
+        }
+        match self.merged.apps.last_mut() {
+            Some((last, earlier)) if *last == app => earlier.append(&mut rows),
+            _ => self.merged.apps.push((app, rows)),
         }
         Ok(())
     }
@@ -328,23 +323,14 @@ impl Merging {
     }
 }
 
-/// A row that a checkpoint has changed.
+/// The rows that a checkpoint has changed.
+#[derive(Default)]
 struct Merged {
-    suffix: Vec<u8>,
-    /// The hash of the old row, `None` if there was none.
-    old_hash: Option<u64>,
-    row: RecentRow,
-}
-
-/// Puts changed rows in place. Returns the change of the digest (to XOR with it), and how many rows are new.
-fn put(recent: &mut Recent, merged: Vec<Merged>) -> (u64, u64) {
-    let (mut digest, mut rollups) = (0, 0);
-    for Merged { suffix, old_hash, row } in merged {
-        digest ^= old_hash.unwrap_or(0) ^ row.hash();
-        rollups += u64::from(old_hash.is_none());
-        recent.put(suffix, row);
-    }
-    (digest, rollups)
+    apps: Vec<AppRows>,
+    /// The change of the digest, to XOR with it.
+    digest: u64,
+    /// How many of them are new.
+    new_rows: u64,
 }
 
 impl Inner {

@@ -1,5 +1,6 @@
 //! The errors of this module.
 
+use std::fmt::Display;
 use std::io;
 
 /// Why a read or a write of stored rollups failed.
@@ -41,6 +42,9 @@ pub enum Error {
     /// The replica was removed or opened again during the read, so rows may have been missing.
     #[error("the replica was closed meanwhile")]
     Closed,
+    /// Too many rollups changed while all were read. It may succeed later.
+    #[error("too many rollups are changing")]
+    Busy,
     /// The row store failed.
     #[error(transparent)]
     Rows(#[from] io::Error),
@@ -51,7 +55,15 @@ impl From<Error> for io::Error {
         match error {
             Error::Rows(error) => error,
             Error::Damaged { .. } | Error::Snapshot(_) => io::Error::new(io::ErrorKind::InvalidData, error),
-            Error::Newer { .. } | Error::Broken { .. } | Error::Replaced | Error::Closed => io::Error::other(error),
+            Error::Newer { .. } | Error::Broken { .. } | Error::Replaced | Error::Closed | Error::Busy => {
+                io::Error::other(error)
+            }
         }
     }
+}
+
+/// The error for a row that is not what was written.
+pub fn damaged(partition: cluster::PartitionId, suffix: &[u8], source: impl Display) -> Error {
+    let row: String = suffix.iter().map(|byte| format!("{byte:02x}")).collect();
+    Error::Damaged { partition, what: format!("row {row}: {source}") }
 }

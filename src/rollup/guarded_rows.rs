@@ -55,6 +55,10 @@ impl<S: RowStore> RowStore for GuardedRows<S> {
         self.guard(self.rows.flush())
     }
 
+    fn compact(&self, free_bytes: u64) -> io::Result<()> {
+        self.guard(self.rows.compact(free_bytes))
+    }
+
     fn close(&self) -> io::Result<()> {
         self.guard(self.rows.close())
     }

@@ -7,28 +7,25 @@
 use super::error::Error;
 use super::identities::{Identities, Limits};
 use super::keys::{self, RowKind};
-use super::load::{self, encode_current, window_row};
+use super::load::{encode_current, window_row};
+use super::packing::Packing;
 use super::recent_row::rollup_hash;
 use super::rows::{Row, RowBatch, RowStore, flush_since};
 use super::snapshot::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use super::state::{Condition, PartitionState, Shared};
-use super::summary::{Digest, StateSummary, row_hash};
+use super::summary::{StateSummary, row_hash};
 use super::tail::Tail;
+use crate::domain::{AppId, Hour};
 use crate::format::StoredRollup;
 use crate::format::codec;
-use cluster::environment::is_exhausted;
 use cluster::{Durable, SnapshotChunks};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// Rows that are removed at a time.
 const REMOVE_ROWS: usize = 1024;
-
-/// How long after it was opened a partition is verified.
-const CHECK_AFTER: Duration = Duration::from_secs(10);
 
 /// Reads a snapshot chunk by chunk, and checks that it is complete and consistent.
 #[derive(Debug)]
@@ -56,8 +53,13 @@ impl Checker {
         self.read_chunk(chunk).map_err(Error::Snapshot)
     }
 
-    /// Reads the next chunk of a captured state of this node; false after the last.
-    fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
+    /// Reads the next part of a captured state of this node; false after the last.
+    pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
+        // Rollups need not be encoded and decoded again to be counted.
+        if let Some(page) = capture.next_rollups()? {
+            page.iter().for_each(|((app, hour), stored)| self.count(&keys::rollup(app, *hour), stored));
+            return Ok(true);
+        }
         let chunk = capture.next_chunk()?;
         chunk.as_deref().map(|chunk| self.read(chunk)).transpose().map(|rows| rows.is_some())
     }
@@ -98,8 +100,7 @@ impl Checker {
                 keys::split_rollup(suffix).ok_or("the key of a rollup is malformed")?;
                 self.follows(suffix)?;
                 let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
-                self.rollups += 1;
-                self.rows_digest ^= rollup_hash(suffix, &stored);
+                self.count(suffix, &stored);
                 Ok(())
             }
             Some(RowKind::Quarantined) => {
@@ -115,6 +116,11 @@ impl Checker {
             }
             _ => window_row(&mut self.identities, suffix, value),
         }
+    }
+
+    fn count(&mut self, suffix: &[u8], stored: &StoredRollup) {
+        self.rollups += 1;
+        self.rows_digest ^= rollup_hash(suffix, stored);
     }
 
     /// Refuses a row that is repeated or out of order. A repeated one would be counted twice, but stored once.
@@ -204,62 +210,6 @@ impl PartitionState {
             }
         }
     }
-
-    /// Reads the whole state in the background, and compares it with the digest that is updated at every change. If they differ,
-    /// the rows are damaged and the node stops.
-    pub async fn verify(&self) -> Result<Digest, Error> {
-        let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
-        let losses = shared.rows.losses();
-        let (state, mut checker) = (self.clone(), Checker::new(shared.lock().identities_at_consumed.limits().clone()));
-        let mut capture = tasks.blocking(move || state.capture()).await?;
-        let said = capture.summary().digest();
-        let read = loop {
-            let read;
-            (capture, checker, read) = tasks
-                .background(move || {
-                    let read = checker.read_next(&mut capture);
-                    (capture, checker, read)
-                })
-                .await;
-            match read {
-                Ok(true) => {}
-                Ok(false) => break checker.finish().map(|_| said),
-                Err(error) => break Err(error),
-            }
-        };
-        match read {
-            // Not damage: the full disk lost rows that were not flushed. They are still in memory, and are written again.
-            Err(Error::Snapshot(_)) if shared.rows.losses() != losses => {
-                Err(Error::Rows(io::ErrorKind::StorageFull.into()))
-            }
-            Err(Error::Snapshot(what)) => {
-                let error = load::damaged(shared.id, &[], what);
-                shared.report(capture.generation(), &error);
-                Err(error)
-            }
-            read => read,
-        }
-    }
-
-    /// Verifies a state that was just opened, because sled may open damaged files without an error and continue with older rows.
-    /// Waits until more urgent work is done, and verifies one partition at a time (`turn`), because that takes memory.
-    pub(super) async fn verify_later(self, turn: Arc<tokio::sync::Mutex<()>>) {
-        loop {
-            tokio::time::sleep(CHECK_AFTER).await;
-            let _turn = turn.lock().await;
-            match self.verify().await {
-                Ok(_) => {
-                    return tracing::debug!(partition = self.shared.id.0, "the stored rollups are what was written");
-                }
-                // The node is stopping.
-                Err(Error::Damaged { .. }) => return,
-                Err(Error::Rows(error)) if is_exhausted(&error) => {}
-                Err(error) => {
-                    return tracing::info!(partition = self.shared.id.0, %error, "the stored rollups were not verified");
-                }
-            }
-        }
-    }
 }
 
 impl Shared {
@@ -271,11 +221,20 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes rows of a generation that does not count yet.
+    /// Writes checked rows of a snapshot into a generation that does not count yet.
     fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>) -> Result<(), Error> {
         let mut batch = RowBatch::default();
-        for (suffix, value) in rows {
-            batch.put(self.key(generation, &suffix), value);
+        let mut rollups: Vec<(&str, Hour, StoredRollup)> = Vec::new();
+        for (suffix, value) in &rows {
+            match keys::split_rollup(suffix) {
+                Some((app, hour)) => rollups.push((app, hour, StoredRollup::decode(value).expect("it was checked"))),
+                None => batch.put(self.key(generation, suffix), value.clone()),
+            }
+        }
+        let mut packing = Packing { blocks: self.blocks(generation), running: None, batch: &mut batch };
+        for of_app in rollups.chunk_by(|one, next| one.0 == next.0) {
+            let hours: Vec<_> = of_app.iter().map(|(_, hour, stored)| (*hour, stored)).collect();
+            packing.replace(&AppId::new(of_app[0].0).expect("it was checked"), &[], &hours)?;
         }
         if !batch.is_empty() {
             // Applied in one step, which needs no redo file: after a crash the generation is discarded anyway.
@@ -313,7 +272,7 @@ impl Shared {
         inner.summary = summary;
         inner.tail = Tail::default();
         recent.clear();
-        inner.recent_dirty = 0;
+        inner.recent_dirty = recent.dirty();
         inner.epoch += 1;
         inner.snapshots.clear();
         inner.complete_at = Instant::now();

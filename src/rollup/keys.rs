@@ -11,7 +11,7 @@
 //! |---|---|---|
 //! | 0 (generation 0) | nothing | number of the current generation |
 //! | 1 | nothing | the state: `consumed`, membership, counters, digests |
-//! | 2 | app id, 0x00, hour (4, big endian) | rollup; an app's hours are one range, apps are in the order of their names |
+//! | 2 | app id, 0x00, hour (4, big endian) | block of rollups that ends with this hour; an app's hours are one range, apps are in the order of their names |
 //! | 3 | producer | head of its window |
 //! | 4 | length of the producer (2, big endian), producer, chunk (8, big endian) | chunk of its window |
 //! | 5 | edge (16, big endian) | head of its window |
@@ -96,6 +96,11 @@ pub fn state() -> Vec<u8> {
 /// The suffix of a rollup's row: [`app_prefix`] and the hour.
 pub fn rollup(app: &AppId, hour: Hour) -> Vec<u8> {
     [&[RowKind::Rollup as u8], app.as_str().as_bytes(), &[0], &hour.0.to_be_bytes()].concat()
+}
+
+/// Makes the suffix of a rollup that of another hour of its app, which saves an allocation.
+pub fn set_hour(suffix: &mut [u8], hour: Hour) {
+    *suffix.last_chunk_mut().expect("the suffix of a rollup ends with its hour") = hour.0.to_be_bytes();
 }
 
 /// What the suffixes of an app's rollups begin with.

@@ -1,20 +1,22 @@
 //! Reads a partition's state, all but the rollups, from its rows, and checks that it is consistent.
 
-use super::error::Error;
+use super::blocks::Blocks;
+use super::error::{Error, damaged};
 use super::identities::{Identities, Limits};
 use super::keys::{self, Generation, RowKind};
 use super::recent_row::rollup_hash;
 use super::rows::{Row, RowStore, prefix_end};
 use super::sequence_windows::{Chunk, SequenceWindow, SequenceWindows, Slot};
 use super::summary::{StateSummary, row_hash};
-use crate::format::{StoredRollup, codec};
+use crate::format::codec;
 use cluster::PartitionId;
-use std::fmt::Display;
 
 /// Rows that are read at a time.
 const PAGE_ROWS: usize = 1024;
 
-const CURRENT_VERSION: u8 = 1;
+/// Version 2 has the same fields as 1, and says that the rows may be blocks of several hours. A build that knows no blocks reads
+/// this row first, and so leaves the store alone instead of taking it for damaged.
+const CURRENT_VERSION: u8 = 2;
 
 /// A partition's state without its rollups.
 pub struct Loaded {
@@ -77,20 +79,18 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
 
 /// The digest of all rollups and quarantined entries, computed from their rows.
 fn rows_digest(id: PartitionId, generation: Generation, rows: &dyn RowStore) -> Result<u64, Error> {
-    let mut digest = 0;
-    for kind in [RowKind::Rollup, RowKind::Quarantined] {
-        let prefix = keys::key(id, generation, &[kind as u8]);
-        for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
-            let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
-            digest ^= match kind {
-                RowKind::Rollup => {
-                    rollup_hash(suffix, &StoredRollup::decode(&value).map_err(|error| damaged(id, suffix, error))?)
-                }
-                _ => row_hash(suffix, &value),
-            };
-            Ok(())
-        })?;
+    let (blocks, mut digest) = (Blocks { rows, partition: id, generation }, 0);
+    let mut page = blocks.page(None)?;
+    while let Some((last, _)) = page.last() {
+        page.iter().for_each(|((app, hour), stored)| digest ^= rollup_hash(&keys::rollup(app, *hour), stored));
+        page = blocks.page(Some(last.clone()))?;
     }
+    let prefix = keys::key(id, generation, &[RowKind::Quarantined as u8]);
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
+        digest ^= row_hash(suffix, &value);
+        Ok(())
+    })?;
     Ok(digest)
 }
 
@@ -143,7 +143,7 @@ pub fn for_each(
     }
 }
 
-/// The value of the row that names the current generation: a sealed layout (version 1, CRC32C) of its number (varint).
+/// The value of the row that names the current generation: a sealed layout (CRC32C) of its number (varint).
 pub fn encode_current(generation: Generation) -> Vec<u8> {
     let mut out = codec::begin(CURRENT_VERSION);
     codec::put_varint(&mut out, u128::from(generation));
@@ -151,7 +151,8 @@ pub fn encode_current(generation: Generation) -> Vec<u8> {
 }
 
 fn decode_current(bytes: &[u8]) -> Result<Generation, crate::format::Error> {
-    let mut reader = codec::open("current generation", CURRENT_VERSION, bytes)?;
+    let version = if bytes.first() == Some(&1) { 1 } else { CURRENT_VERSION };
+    let mut reader = codec::open("current generation", version, bytes)?;
     let generation = Generation::try_from(reader.varint()?).map_err(|_| reader.invalid("number"))?;
     reader.end()?;
     Ok(generation)
@@ -165,19 +166,14 @@ fn unreadable(partition: PartitionId, suffix: &[u8], source: crate::format::Erro
     }
 }
 
-/// The error for a row that is not what was written.
-pub fn damaged(partition: PartitionId, suffix: &[u8], source: impl Display) -> Error {
-    let row: String = suffix.iter().map(|byte| format!("{byte:02x}")).collect();
-    Error::Damaged { partition, what: format!("row {row}: {source}") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn current_generation_layout_never_changes() {
-        crate::format::golden::check("current-generation-v1", &encode_current(300));
+        crate::format::golden::check("current-generation-v2", &encode_current(300));
+        assert_eq!(decode_current(&encode_current(300)), Ok(300));
         assert_eq!(decode_current(&crate::format::golden::read("current-generation-v1")), Ok(300));
     }
 }

@@ -7,7 +7,8 @@
 //!              answer: verdicts, or what became of a checkpoint
 //! ```
 //!
-//! A partition is written out a minute after `consumed` moved, or earlier if much has changed ([`Policy`]).
+//! A partition is written out a minute after `consumed` moved, or earlier if much has changed ([`Policy`]). While too much waits for
+//! that, no further checkpoint is merged, so memory does not grow with what comes in.
 //!
 //! Invariants:
 //! - The stored rollups are exactly the fold of the log's entries up to `consumed`, each event counted at most once.
@@ -21,9 +22,11 @@
 //! partitions are rebuilt. sled may open damaged files without an error, so each state is read whole some time after it was
 //! opened, and compared with its digest.
 //!
-//! Reading order: `identities` (verdicts), `tail`, `state`, `apply`, `write_out`, `snapshot`, `install`, `reader`.
+//! Reading order: `identities` (verdicts), `tail`, `state`, `apply`, `blocks`, `packing`, `write_out`, `snapshot`, `install`,
+//! `reader`, `upkeep`.
 
 mod apply;
+mod blocks;
 mod damage;
 mod error;
 mod guarded_rows;
@@ -33,6 +36,7 @@ pub mod journal_rows;
 mod keys;
 mod load;
 mod overlay;
+mod packing;
 mod quarantine;
 mod reader;
 mod recent;
@@ -40,6 +44,7 @@ mod recent_row;
 mod redo;
 pub mod rows;
 mod sequence_windows;
+mod sled_copy;
 mod sled_opening;
 pub mod sled_rows;
 mod snapshot;
@@ -49,6 +54,7 @@ mod summary;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod write_out;
 
 pub use error::Error;

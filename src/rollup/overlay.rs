@@ -1,63 +1,88 @@
-//! The rows that a snapshot needs as they were when it was captured, although write-outs change them in the row store. Pure.
+//! The rollups that a snapshot needs as they were when it was captured, although write-outs change them in the row store. Pure.
 
-use super::recent_row::RecentRow;
-use super::rows::Row;
+use super::blocks::AppHour;
+use super::recent::AppRows;
+use crate::domain::{AppId, Hour};
+use crate::format::StoredRollup;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// Rows of rollups as of the capture of a snapshot, for those whose row in the store is another one now, or may be.
+/// Bytes of an entry of the map, whose nodes are half empty.
+const ENTRY_BYTES: usize = 64;
+
+/// Rollups as of the capture of a snapshot, for those that are others in the store now, or may be.
 #[derive(Debug, Default)]
 pub struct Overlay {
-    rows: BTreeMap<Vec<u8>, Old>,
-    /// Rows below this suffix have been sent, and are no longer needed.
-    sent: Vec<u8>,
-}
-
-/// A row as of the capture.
-#[derive(Debug)]
-enum Old {
-    /// It was in memory only.
-    Row(RecentRow),
-    /// It was in the row store, with this value.
-    Value(Vec<u8>),
-    /// There was none.
-    Absent,
+    /// `None` for an hour that had no rollup.
+    rollups: BTreeMap<AppHour, Option<Arc<StoredRollup>>>,
+    /// Rollups up to this one have been taken, and are not needed any more.
+    taken: Option<AppHour>,
+    /// Whether all have been taken.
+    is_over: bool,
+    kept_bytes: usize,
 }
 
 impl Overlay {
     /// The overlay of a snapshot that is being captured. `unwritten`: rows that are not in the store yet, or older there.
-    pub fn new(unwritten: Vec<(Vec<u8>, RecentRow)>) -> Overlay {
-        let rows = unwritten.into_iter().map(|(suffix, row)| (suffix, Old::Row(row))).collect();
-        Overlay { rows, sent: Vec::new() }
+    pub fn new(unwritten: &[AppRows]) -> Overlay {
+        let rollups = unwritten.iter().flat_map(|(app, rows)| {
+            rows.iter().map(|(hour, row)| ((app.clone(), *hour), Some(Arc::clone(row.stored()))))
+        });
+        Overlay { rollups: rollups.collect(), ..Overlay::default() }
     }
 
-    /// Whether the row's value in the store has to be kept before it is overwritten.
-    pub fn needs(&self, suffix: &[u8]) -> bool {
-        suffix >= &self.sent[..] && !self.rows.contains_key(suffix)
+    /// Whether the rollup in the store has to be kept before it is overwritten.
+    pub fn needs(&self, app: &AppId, hour: Hour) -> bool {
+        let place = (app.clone(), hour);
+        !self.is_over && self.taken.as_ref() < Some(&place) && !self.rollups.contains_key(&place)
     }
 
-    /// Keeps the value that a row has in the store, `None` if there is no row.
-    pub fn keep(&mut self, suffix: &[u8], old: Option<Vec<u8>>) {
-        if self.needs(suffix) {
-            self.rows.insert(suffix.to_vec(), old.map_or(Old::Absent, Old::Value));
+    /// Keeps the rollup that the store has, `None` if it has none.
+    pub fn keep(&mut self, app: &AppId, hour: Hour, old: Option<StoredRollup>) {
+        if self.needs(app, hour) {
+            self.kept_bytes += bytes(old.as_ref());
+            self.rollups.insert((app.clone(), hour), old.map(Arc::new));
         }
     }
 
-    /// The rows from `sent` to `end` as of the capture, made of the store's rows in this range (`page`) and those kept here.
+    /// About how many bytes more it takes than at its least.
+    pub fn kept_bytes(&self) -> usize {
+        self.kept_bytes
+    }
+
+    /// The last rollup of the last page that was taken.
+    pub fn taken(&self) -> Option<AppHour> {
+        self.taken.clone()
+    }
+
+    /// Whether the last page was taken.
+    pub fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    /// The next rollups as of the capture, made of the store's next ones (`page`, empty at the end) and those kept here.
     ///
     /// The page must be read before this call. A write-out keeps the old values here before it changes the store, so the values
     /// of all changes that the page may show are here by now.
-    pub fn take_page(&mut self, page: Vec<Row>, end: Vec<u8>) -> Vec<Row> {
-        let later = self.rows.split_off(&end);
-        let kept = std::mem::replace(&mut self.rows, later);
-        self.sent = end;
-        let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = page.into_iter().collect();
-        for (suffix, old) in kept {
-            match old {
-                Old::Row(row) => rows.insert(suffix, row.stored().encode().into()),
-                Old::Value(value) => rows.insert(suffix, value),
-                Old::Absent => rows.remove(&suffix),
-            };
+    pub fn take_page(&mut self, mut page: Vec<(AppHour, StoredRollup)>) -> Vec<(AppHour, StoredRollup)> {
+        self.taken = page.last().map(|(place, _)| place.clone());
+        self.is_over = page.is_empty();
+        let mut kept = BTreeMap::new();
+        while let Some(first) = self.rollups.first_entry()
+            && self.taken.as_ref().is_none_or(|end| first.key() <= end)
+        {
+            self.kept_bytes = self.kept_bytes.saturating_sub(bytes(first.get().as_deref()));
+            kept.extend([first.remove_entry()]);
         }
-        rows.into_iter().collect()
+        if !kept.is_empty() {
+            page.retain(|(place, _)| !kept.contains_key(place));
+            page.extend(kept.into_iter().filter_map(|(place, old)| Some((place, Arc::unwrap_or_clone(old?)))));
+            page.sort_by(|one, other| one.0.cmp(&other.0));
+        }
+        page
     }
+}
+
+fn bytes(old: Option<&StoredRollup>) -> usize {
+    ENTRY_BYTES + old.map_or(0, |old| old.rollup.memory_bytes())
 }

@@ -7,9 +7,8 @@
 //! Reads block: for microseconds if one row is read from the store, and for as long as a write-out applies a batch if one does,
 //! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
 
-use super::error::Error;
+use super::error::{Error, damaged};
 use super::keys::{self, Generation, RowKind};
-use super::load;
 use super::quarantine;
 use super::recent::Recent;
 use super::recent_row::RecentRow;
@@ -18,8 +17,7 @@ use crate::domain::{AppId, Hour, Rollup};
 use crate::format::{AppHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary};
 use cluster::Offset;
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::Peekable;
-use std::ops::{ControlFlow, Range};
+use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
 /// Attempts to read without keeping the lock.
@@ -41,12 +39,14 @@ impl PartitionState {
 impl Reader {
     /// The rollup of an app and hour. Keeps it in memory, so that hours that are read often need no access to the store.
     pub fn get(&self, app: &AppId, hour: Hour) -> Result<(StoredAt, Option<Arc<StoredRollup>>), Error> {
-        let suffix = keys::rollup(app, hour);
         let (at, epoch, (row, is_in_memory)) = self.consistently_in_epoch(
-            |recent| recent.get(&suffix).cloned(),
+            |recent| recent.get(app, hour).cloned(),
             |generation, recent| match recent {
                 Some(row) => Ok((Some(row), true)),
-                None => Ok((self.shared.read_row(generation, &suffix)?, false)),
+                None => {
+                    let found = self.shared.blocks(generation).find(app, &[hour])?.pop();
+                    Ok((found.map(|(_, stored)| RecentRow::new(&keys::rollup(app, hour), stored)), false))
+                }
             },
         )?;
         let stored = row.as_ref().map(|row| Arc::clone(row.stored()));
@@ -54,7 +54,7 @@ impl Reader {
             let mut recent = self.shared.lock_recent();
             // Only if no write-out may have changed the row in the store since.
             if self.shared.lock().epoch == epoch {
-                recent.keep_read(suffix, row);
+                recent.keep_read(app, hour, row);
             }
         }
         Ok((at, stored))
@@ -85,17 +85,15 @@ impl Reader {
         limit: usize,
         add: impl Fn(&mut T, Hour, Arc<StoredRollup>),
     ) -> Result<Folded<T>, Error> {
-        let (from, to) = (keys::rollup(app, hours.start), keys::rollup(app, hours.end));
-        let app_range = (keys::app_prefix(app.as_str()), keys::app_end(app.as_str()));
         let (at, (content, has_more, is_known)) = self.consistently(
             |recent| {
-                let rows = recent.range(&from, &to).take(limit.saturating_add(1));
-                let rows: Vec<_> = rows.map(|(suffix, row)| (suffix.clone(), row.clone())).collect();
-                (rows, recent.range(&app_range.0, &app_range.1).next().is_some())
+                let rows = recent.range(app, &hours).take(limit.saturating_add(1));
+                let rows: Vec<_> = rows.map(|(hour, row)| (hour, Arc::clone(row.stored()))).collect();
+                (rows, recent.knows(app))
             },
             |generation, (recent, is_recent)| {
                 let (mut content, mut rows) = (T::default(), 0);
-                let has_more = self.merged(generation, &from, &to, &recent, |hour, row| {
+                let has_more = self.merged(generation, app, hours.clone(), recent, |hour, row| {
                     if rows == limit {
                         return ControlFlow::Break(());
                     }
@@ -103,7 +101,7 @@ impl Reader {
                     add(&mut content, hour, row);
                     ControlFlow::Continue(())
                 })?;
-                let is_known = is_recent || rows > 0 || self.has_row(generation, &app_range)?;
+                let is_known = is_recent || rows > 0 || self.shared.blocks(generation).at(app, Hour(0))?.is_some();
                 Ok((content, has_more, is_known))
             },
         )?;
@@ -112,19 +110,41 @@ impl Reader {
 
     /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
     pub fn apps(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<StoredApps, Error> {
-        let from = match after {
-            Some(after) if after >= prefix => keys::app_end(after),
-            _ => keys::app_from(prefix),
+        let (from, first_name) = match after {
+            Some(after) if after >= prefix => (keys::app_end(after), Bound::Excluded(after)),
+            _ => (keys::app_from(prefix), Bound::Included(prefix)),
         };
         let to = crate::rollup::rows::prefix_end(&keys::app_from(prefix));
         let wanted = limit.saturating_add(1);
         let (at, mut apps) = self.consistently(
-            |recent| recent_apps(recent, &from, &to, wanted),
-            |generation, recent| self.merged_apps(generation, &from, &to, wanted, &recent),
+            |recent| {
+                recent
+                    .apps(first_name)
+                    .take_while(|found| found.app.as_str().starts_with(prefix))
+                    .take(wanted)
+                    .collect()
+            },
+            |generation, recent| self.merged_apps(generation, &from, &to, wanted, recent),
         )?;
         let has_more = apps.len() > limit;
         apps.truncate(limit);
         Ok(StoredApps { at, apps, has_more })
+    }
+
+    /// Some hours in which the app has a rollup, in no order: at least the nearest ones before `hour` and from it on.
+    pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<Vec<Hour>, Error> {
+        let (_, near) = self.consistently(
+            |recent| recent.range(app, &(Hour(0)..Hour(u32::MAX))).map(|(hour, _)| hour).collect(),
+            |generation, mut near: Vec<Hour>| {
+                let blocks = self.shared.blocks(generation);
+                near.extend(blocks.before(app, Some(hour))?.map(|block| block.last()));
+                if let Some(block) = blocks.at(app, hour)? {
+                    near.extend(blocks.unpack(app, &block)?.hours_from(Hour(0)).map(|(hour, _)| hour));
+                }
+                Ok(near)
+            },
+        )?;
+        Ok(near)
     }
 
     /// Quarantined entries from an offset on, oldest first, at most `limit`.
@@ -204,31 +224,19 @@ impl Reader {
     fn merged(
         &self,
         generation: Generation,
-        from: &[u8],
-        to: &[u8],
-        recent: &[(Vec<u8>, RecentRow)],
-        each: impl FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>,
+        app: &AppId,
+        hours: Range<Hour>,
+        recent: Vec<(Hour, Arc<StoredRollup>)>,
+        mut each: impl FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>,
     ) -> Result<bool, Error> {
-        let (from, to) = (self.shared.key(generation, from), self.shared.key(generation, to));
-        let mut merge = Merge { reader: self, recent: recent.iter().peekable(), each };
-        let mut step = Step::Continue(());
-        self.shared.rows.visit(&from, &to, &mut |key, value| {
-            step =
-                self.suffix_of(key).map_or_else(|error| Step::Break(Err(error)), |suffix| merge.stored(suffix, value));
-            if step.is_break() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let mut recent = recent.into_iter().peekable();
+        let visited = self.shared.blocks(generation).visit(app, hours, |hour, stored| {
+            while let Some((before, row)) = recent.next_if(|(recent, _)| *recent < hour) {
+                each(before, row)?;
+            }
+            each(hour, recent.next_if(|(recent, _)| *recent == hour).map_or_else(|| Arc::new(stored), |(_, row)| row))
         })?;
-        if step.is_continue() {
-            step = merge.recent_below(None);
-        }
-        match step {
-            Step::Continue(()) => Ok(false),
-            Step::Break(outcome) => outcome.map(|()| true),
-        }
-    }
-
-    fn has_row(&self, generation: Generation, (from, to): &(Vec<u8>, Vec<u8>)) -> Result<bool, Error> {
-        let (from, to) = (self.shared.key(generation, from), self.shared.key(generation, to));
-        Ok(!self.shared.rows.scan(&from, &to, 1)?.is_empty())
+        Ok(visited.is_break() || recent.try_for_each(|(hour, row)| each(hour, row)).is_break())
     }
 
     /// The first apps of a range. Seeks from one app to the next instead of reading all of their rows.
@@ -238,30 +246,18 @@ impl Reader {
         from: &[u8],
         to: &[u8],
         wanted: usize,
-        recent: &BTreeMap<String, (Hour, Hour)>,
+        recent: Vec<AppHours>,
     ) -> Result<Vec<AppHours>, Error> {
-        let mut apps: BTreeMap<String, (Hour, Hour)> = recent.clone();
-        let (mut from, to) = (self.shared.key(generation, from), self.shared.key(generation, to));
-        let mut found = 0;
-        while found < wanted {
-            let Some((key, _)) = self.shared.rows.scan(&from, &to, 1)?.pop() else { break };
-            let (app, first) = self.split(self.suffix_of(&key)?)?;
-            let end = self.shared.key(generation, &keys::app_end(app.as_str()));
-            let last = self.shared.rows.last(&key, &end)?.map(|(key, _)| key).unwrap_or_else(|| key.clone());
-            let (_, last) = self.split(self.suffix_of(&last)?)?;
-            let hours = apps.entry(app.as_str().to_owned()).or_insert((first, last));
-            *hours = (hours.0.min(first), hours.1.max(last));
-            from = end;
-            found += 1;
+        let mut apps: BTreeMap<AppId, AppHours> = recent.into_iter().map(|hours| (hours.app.clone(), hours)).collect();
+        let (blocks, mut from) = (self.shared.blocks(generation), from.to_vec());
+        for _ in 0..wanted {
+            let Some((app, block)) = blocks.first_in(&from, to)? else { break };
+            let (first, last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
+            from = keys::app_end(app.as_str());
+            let hours = apps.entry(app.clone()).or_insert(AppHours { app, first, last });
+            (hours.first, hours.last) = (hours.first.min(first), hours.last.max(last));
         }
-        let first = apps.into_iter().take(wanted);
-        first
-            .map(|(name, (first, last))| {
-                let app = AppId::new(&name)
-                    .map_err(|error| load::damaged(self.shared.id, &keys::app_prefix(&name), error))?;
-                Ok(AppHours { app, first, last })
-            })
-            .collect()
+        Ok(apps.into_values().take(wanted).collect())
     }
 
     /// The first `limit` entries in the store, without those that are `known` from memory: a full disk may have lost some of
@@ -286,7 +282,7 @@ impl Reader {
                 Some((key, _)) => {
                     let suffix = self.suffix_of(key)?;
                     let (offset, _) =
-                        keys::split_quarantined(suffix).ok_or_else(|| load::damaged(self.shared.id, suffix, "key"))?;
+                        keys::split_quarantined(suffix).ok_or_else(|| damaged(self.shared.id, suffix, "key"))?;
                     Some(offset)
                 }
                 None => None,
@@ -300,7 +296,7 @@ impl Reader {
                 if !known.contains(&offset) {
                     let suffix = keys::quarantined(offset, 0);
                     let entry = quarantine::entry(offset, &pieces);
-                    entries.push(entry.map_err(|error| load::damaged(self.shared.id, &suffix, error))?);
+                    entries.push(entry.map_err(|error| damaged(self.shared.id, &suffix, error))?);
                 }
             }
             let Some((key, value)) = row else { break };
@@ -312,12 +308,7 @@ impl Reader {
     }
 
     fn suffix_of<'a>(&self, key: &'a [u8]) -> Result<&'a [u8], Error> {
-        keys::split(key).map(|(_, suffix)| suffix).ok_or_else(|| load::damaged(self.shared.id, key, "key"))
-    }
-
-    fn split(&self, suffix: &[u8]) -> Result<(AppId, Hour), Error> {
-        let split = keys::split_rollup(suffix).and_then(|(app, hour)| Some((AppId::new(app).ok()?, hour)));
-        split.ok_or_else(|| load::damaged(self.shared.id, suffix, "key"))
+        keys::split(key).map(|(_, suffix)| suffix).ok_or_else(|| damaged(self.shared.id, key, "key"))
     }
 }
 
@@ -329,65 +320,10 @@ struct Folded<T> {
     is_known: bool,
 }
 
-/// Whether a merge continues, or ends because no more rows are wanted or because it failed.
-type Step = ControlFlow<Result<(), Error>>;
-
-/// Merges two sorted lists: rows of the store, and rows in memory, which replace those with the same suffix.
-struct Merge<'a, F> {
-    reader: &'a Reader,
-    recent: Peekable<std::slice::Iter<'a, (Vec<u8>, RecentRow)>>,
-    each: F,
-}
-
-impl<F: FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>> Merge<'_, F> {
-    /// Takes the next row of the store, and first all rows in memory that come before it.
-    fn stored(&mut self, suffix: &[u8], value: &[u8]) -> Step {
-        self.recent_below(Some(suffix))?;
-        match self.recent.next_if(|(recent, _)| recent == suffix) {
-            Some((_, row)) => self.give(suffix, Arc::clone(row.stored())),
-            None => match StoredRollup::decode(value) {
-                Ok(stored) => self.give(suffix, Arc::new(stored)),
-                Err(error) => Step::Break(Err(load::damaged(self.reader.shared.id, suffix, error))),
-            },
-        }
-    }
-
-    /// Takes the rows in memory before `end`, or all that are left.
-    fn recent_below(&mut self, end: Option<&[u8]>) -> Step {
-        while let Some((suffix, row)) = self.recent.next_if(|(suffix, _)| end.is_none_or(|end| &suffix[..] < end)) {
-            self.give(suffix, Arc::clone(row.stored()))?;
-        }
-        Step::Continue(())
-    }
-
-    fn give(&mut self, suffix: &[u8], row: Arc<StoredRollup>) -> Step {
-        match keys::split_rollup(suffix) {
-            Some((_, hour)) => (self.each)(hour, row).map_break(Ok),
-            None => Step::Break(Err(load::damaged(self.reader.shared.id, suffix, "key"))),
-        }
-    }
-}
-
 fn at(inner: &Inner) -> StoredAt {
     StoredAt {
         consumed: inner.summary.offset(),
         watermark_ms: inner.summary.watermark_ms,
         age: inner.complete_at.elapsed(),
     }
-}
-
-/// The first apps of a range in memory, with their first and last hours there.
-fn recent_apps(recent: &Recent, from: &[u8], to: &[u8], wanted: usize) -> BTreeMap<String, (Hour, Hour)> {
-    let mut apps: BTreeMap<String, (Hour, Hour)> = BTreeMap::new();
-    for (suffix, _) in recent.range(from, to) {
-        let Some((app, hour)) = keys::split_rollup(suffix) else { continue };
-        if let Some(hours) = apps.get_mut(app) {
-            hours.1 = hour;
-        } else if apps.len() < wanted {
-            apps.insert(app.to_owned(), (hour, hour));
-        } else {
-            break;
-        }
-    }
-    apps
 }

@@ -46,6 +46,11 @@ impl RecentRow {
         self.hash
     }
 
+    /// About how many bytes it takes in memory, with its place in a list and what the allocator adds.
+    pub fn memory_bytes(&self) -> usize {
+        self.stored.rollup.memory_bytes() + 96
+    }
+
     /// The rollup.
     pub fn stored(&self) -> &Arc<StoredRollup> {
         &self.stored

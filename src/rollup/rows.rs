@@ -4,8 +4,9 @@
 //! tests (`rows_conformance.rs`). All calls block.
 //!
 //! What an engine promises:
-//! - After a crash, a batch is in the map as a whole or not at all. Readers may see a part of it while it is applied, unless it
+//! - After a crash, a batch is in the map as a whole or not at all. Readers may see a first part of it while it is applied, unless it
 //!   is [indivisible](RowBatch::make_indivisible).
+//! - The first or last row of a range is found as of one moment. Further rows of a range may be of later moments.
 //! - Batches survive a crash in the order in which they were applied: if one is there, so are all before it.
 //! - What was applied before a successful [`RowStore::flush`] survives a power cut.
 
@@ -73,6 +74,12 @@ pub trait RowStore: Send + Sync + 'static {
     /// `StorageFull`: as for [`RowStore::apply`]. After any other error the process must stop: a repeated fsync may succeed
     /// although data was lost.
     fn flush(&self) -> io::Result<()>;
+
+    /// Gives back the space and memory that removed rows still take, if that is most of it and `free_bytes` on the disk are enough
+    /// for the work. Writers wait meanwhile. Errors are those of [`RowStore::flush`].
+    fn compact(&self, _free_bytes: u64) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Flushes and closes the files. Later calls fail.
     fn close(&self) -> io::Result<()>;

@@ -350,7 +350,7 @@ impl<T: Slot> SequenceWindows<T> {
         if let Some(chunk) = Arc::make_mut(ours).chunks.get_mut(&number)
             && chunk.touched == theirs.touched
         {
-            debug_assert_eq!(chunk, theirs, "the same entries leave the same chunk");
+            assert_eq!(chunk, theirs, "the same entries leave the same chunk");
             *chunk = Arc::clone(theirs);
         }
     }

@@ -11,10 +11,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Bytes of sled's page cache: enough for the upper levels of the tree and the hours that are being read. Rows that change are
-/// cached elsewhere, decoded.
-const CACHE_BYTES: u64 = 64 * 1024 * 1024;
-
 /// Space is reserved in steps of this many bytes.
 const RESERVE_STEP_BYTES: u64 = 4 * 1024 * 1024;
 /// sled's snapshot may take 1/32 of the data file. Measured: 1.5 %.
@@ -99,16 +95,17 @@ impl From<OpenError> for io::Error {
 /// `reread`: what to do with each file before, [`reread`] or [`reread_whole`].
 pub fn open(
     directory: &Path,
+    cache_bytes: u64,
     room: &ReservedSpace,
     reread: fn(&Path) -> io::Result<()>,
 ) -> Result<sled::Db, OpenError> {
-    match open_unlocked(directory, reread) {
+    match open_unlocked(directory, cache_bytes, reread) {
         Err(OpenError::External(error)) if !is_exhausted(&error) => return Err(OpenError::External(error)),
         Ok(db) => return Ok(db),
         // On a full disk sled may also fail with other errors, or panic. So any failure is tried again with more space.
         Err(_) => room.release().map_err(OpenError::External)?,
     }
-    match open_unlocked(directory, reread) {
+    match open_unlocked(directory, cache_bytes, reread) {
         Err(OpenError::Unreadable(reason)) => match room.grow(directory) {
             Ok(()) => Err(OpenError::Unreadable(reason)),
             // There is still no space, which explains the failure: the files may be sound.
@@ -119,14 +116,18 @@ pub fn open(
 }
 
 /// Opens the store, and waits some time for its lock: the threads of a database that was just closed release it late.
-fn open_unlocked(directory: &Path, reread: fn(&Path) -> io::Result<()>) -> Result<sled::Db, OpenError> {
+pub fn open_unlocked(
+    directory: &Path,
+    cache_bytes: u64,
+    reread: fn(&Path) -> io::Result<()>,
+) -> Result<sled::Db, OpenError> {
     if directory.exists() {
         let prepared = remove_unfinished_snapshots(directory).and_then(|()| for_each_file(directory, reread));
         prepared.map_err(OpenError::External)?;
     }
     let mut attempt = 0;
     loop {
-        match open_caught(directory) {
+        match open_caught(directory, cache_bytes) {
             Err(OpenError::External(error)) if is_locked(&error) && attempt < LOCK_ATTEMPTS_MAX => {
                 attempt += 1;
                 std::thread::sleep(LOCK_PAUSE);
@@ -137,8 +138,8 @@ fn open_unlocked(directory: &Path, reread: fn(&Path) -> io::Result<()>) -> Resul
 }
 
 /// Tries once to open a store.
-pub fn open_caught(directory: &Path) -> Result<sled::Db, OpenError> {
-    let config = sled::Config::new().path(directory).flush_every_ms(None).cache_capacity(CACHE_BYTES);
+pub fn open_caught(directory: &Path, cache_bytes: u64) -> Result<sled::Db, OpenError> {
+    let config = sled::Config::new().path(directory).flush_every_ms(None).cache_capacity(cache_bytes);
     match catch_unwind(AssertUnwindSafe(|| config.open())) {
         Ok(Ok(db)) => Ok(db),
         Ok(Err(sled::Error::Io(error))) if is_external(&error) => Err(OpenError::External(error)),

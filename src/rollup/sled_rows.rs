@@ -9,9 +9,13 @@
 //! - While it applies a batch, it blocks reads, and keeps each page that the batch has replaced in memory, some 4 KB for each
 //!   row. So large batches are applied in steps, unless they are indivisible, and [`Redo`] keeps them until all steps are
 //!   durable.
+//! - It looks at the size of its cache only once in 16,384 accesses, however large the pages are. So a large row is accessed several
+//!   times when it is read.
+//! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled_copy).
 
 use super::redo::Redo;
 use super::rows::{Row, RowBatch, RowStore, Syncs, Visit};
+use super::sled_copy;
 use super::sled_opening::{self, OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole, sync_path};
 use cluster::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
 use std::fs;
@@ -22,16 +26,25 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, RwLock};
 
-/// Larger batches are applied in steps. This many rows take some 64 MiB for replaced pages.
-const ROWS_AT_ONCE_MAX: usize = 16 * STEP_ROWS;
+/// Larger batches are applied in steps. This many rows take 16 MiB for replaced pages, and more if their neighbours are large.
+const ROWS_AT_ONCE_MAX: usize = 4 * STEP_ROWS;
 /// Attempts to read on a full disk.
 const READ_ATTEMPTS_MAX: u32 = 8;
 /// Rows in each step of a larger batch. A step takes some 40 ms.
 const STEP_ROWS: usize = 1024;
+/// A row counts as one more for each this many bytes, in the size of a batch and as an access to the cache.
+const ROW_BYTES: usize = 512;
+/// A store is replaced by a copy if its file is this many times as large as its rows. Half of that is usual.
+const WASTE_FACTOR: u64 = 5;
+/// Less waste than this is not worth a copy.
+const WASTE_BYTES_MIN: u64 = 32 << 20;
+/// A key after all others.
+const KEYS_END: [u8; 8] = [u8::MAX; 8];
 
 /// A sled database in a directory of its own.
 pub struct SledRows {
     directory: PathBuf,
+    cache_bytes: u64,
     /// `None` after [`RowStore::close`], and while it cannot be opened again.
     db: RwLock<Option<sled::Db>>,
     was_moved_aside: bool,
@@ -65,9 +78,10 @@ impl SledRows {
     ///
     /// Fails, and leaves the directory as it is, if the cause lies elsewhere: no permission, a full disk, too many open files, a
     /// lock of another process.
-    pub fn open(directory: &Path, now_ms: u64) -> io::Result<SledRows> {
+    pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64) -> io::Result<SledRows> {
         let (reserved, redo, syncs) = (ReservedSpace::beside(directory), Redo::beside(directory), Syncs::default());
         redo.reopen(&syncs)?;
+        sled_copy::recover(directory)?;
         if !directory.exists() {
             // The redo file belongs to a store that was removed.
             redo.remove(&syncs)?;
@@ -76,7 +90,8 @@ impl SledRows {
             Err(error) if sled_opening::is_external(&error) => return Err(error),
             read => read.map_err(|error| OpenError::Unreadable(error.to_string())),
         };
-        let opened = interrupted.and_then(|batch| Ok((sled_opening::open(directory, &reserved, reread_whole)?, batch)));
+        let opened = interrupted
+            .and_then(|batch| Ok((sled_opening::open(directory, cache_bytes, &reserved, reread_whole)?, batch)));
         let mut was_moved_aside = false;
         let (db, interrupted) = match opened {
             Ok(opened) => opened,
@@ -89,11 +104,12 @@ impl SledRows {
                     directory = %directory.display(), aside = ?aside, reason,
                     "the row store did not open and was moved aside; its rows are rebuilt from the log and from peers"
                 );
-                (sled_opening::open(directory, &reserved, reread_whole)?, None)
+                (sled_opening::open(directory, cache_bytes, &reserved, reread_whole)?, None)
             }
         };
         let rows = SledRows {
             directory: directory.to_path_buf(),
+            cache_bytes,
             db: RwLock::new(Some(db)),
             was_moved_aside,
             reserved,
@@ -121,7 +137,7 @@ impl SledRows {
 
     fn with_db<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
         let db = read_lock(&self.db);
-        work(db.as_ref().ok_or_else(|| self.closed())?).map_err(io_error)
+        work(db.as_ref().filter(|_| !self.has_failed.load(Relaxed)).ok_or_else(|| self.closed())?).map_err(io_error)
     }
 
     /// Reads, several times if the disk is full: sled may write even during a read, and reports at any read what it could not
@@ -181,7 +197,10 @@ impl SledRows {
         *state = RedoState::Partial;
         let mut changes = batch.into_iter().peekable();
         while changes.peek().is_some() {
-            self.apply_step(changes.by_ref().take(STEP_ROWS))?;
+            let mut rows = 0;
+            self.apply_step(std::iter::from_fn(|| {
+                changes.next_if(|_| rows < STEP_ROWS).inspect(|(_, value)| rows += weight(value.as_deref()))
+            }))?;
         }
         *state = RedoState::Applied;
         Ok(())
@@ -195,11 +214,13 @@ impl SledRows {
                 None => changes.remove(key),
             }
         }
-        self.change(|db| db.apply_batch(changes))
+        // A full disk leaves any part of the changes in sled's cache. Readers are kept out until they can know that.
+        let db = write_lock(&self.db);
+        self.noting_full(db.as_ref().ok_or_else(|| self.closed())?.apply_batch(changes).map_err(io_error))
     }
 
     fn flush_with(&self, state: &mut RedoState) -> io::Result<()> {
-        match self.change(|db| db.flush()) {
+        match self.noting_full(self.with_db(|db| db.flush())) {
             Err(error) if is_exhausted(&error) => return Err(error),
             flushed => self.syncs.note(flushed.map(drop))?,
         }
@@ -217,9 +238,9 @@ impl SledRows {
         Ok(())
     }
 
-    /// Writes, and notes if the disk is full.
-    fn change<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
-        self.with_db(work).inspect_err(|error| {
+    /// Notes if a write has found the disk full.
+    fn noting_full<T>(&self, written: io::Result<T>) -> io::Result<T> {
+        written.inspect_err(|error| {
             if is_exhausted(error) {
                 self.note_full();
             }
@@ -246,6 +267,39 @@ impl SledRows {
         lock(&self.redo_state)
     }
 
+    /// Makes a durable copy of all rows. Nobody may write meanwhile.
+    fn copy(&self) -> io::Result<()> {
+        let directory = sled_copy::unfinished(&self.directory);
+        sled_copy::recover(&self.directory)?;
+        let open = || sled_opening::open_unlocked(&directory, self.cache_bytes / 4, |_| Ok(()));
+        let copy = open()?;
+        self.with_db(|db| {
+            for row in db.iter() {
+                let (key, value) = row?;
+                weigh_in_cache(db, &key, &value)?;
+                copy.insert(key, value)?;
+            }
+            copy.flush()
+        })?;
+        drop(copy);
+        // The first opening reads all that was written. It is done now, while readers still have the old store.
+        open()?.flush().map_err(io_error)?;
+        sync_tree(&directory)
+    }
+
+    /// Closes the database, and opens the copy in its place.
+    fn change_to_copy(&self) -> io::Result<()> {
+        let mut db = write_lock(&self.db);
+        drop(db.take());
+        sled_copy::commit(&self.directory)?;
+        *db = Some(sled_opening::open(&self.directory, self.cache_bytes, &self.reserved, |_| Ok(()))?);
+        drop(db);
+        self.reserved.release()?;
+        self.reserved.grow_fully(&self.directory);
+        tracing::info!("the row store was replaced by its copy");
+        sync_tree(&self.directory)
+    }
+
     /// Opens the database again if the disk was full.
     fn reopen(&self, state: &mut RedoState) -> io::Result<()> {
         if !self.has_failed.load(Relaxed) {
@@ -258,14 +312,15 @@ impl SledRows {
             *state = RedoState::Partial;
         }
         self.reserved.release()?;
-        let opened = sled_opening::open(&self.directory, &self.reserved, reread).map_err(io::Error::from);
+        let opened =
+            sled_opening::open(&self.directory, self.cache_bytes, &self.reserved, reread).map_err(io::Error::from);
         *db = Some(opened.map_err(|error| match sled_opening::is_locked(&error) {
             // The old database keeps the lock while it still tries to write. The next call tries again.
             true => io::Error::new(io::ErrorKind::StorageFull, error),
             false => error,
         })?);
-        drop(db);
         self.has_failed.store(false, Relaxed);
+        drop(db);
         self.reserved.grow_fully(&self.directory);
         tracing::warn!(directory = %self.directory.display(), "the disk was full, and the row store was opened again");
         Ok(())
@@ -278,7 +333,7 @@ impl RowStore for SledRows {
     }
 
     fn may_wait(&self) -> bool {
-        self.has_failed.load(Relaxed)
+        self.has_failed.load(Relaxed) || self.redo_state.try_lock().is_err()
     }
 
     fn visit(&self, from: &[u8], to: &[u8], each: &mut Visit<'_>) -> io::Result<()> {
@@ -293,6 +348,7 @@ impl RowStore for SledRows {
             let from = seen.as_ref().map_or(Bound::Included(from), |seen| Bound::Excluded(seen.as_ref()));
             for row in db.range::<&[u8], _>((from, Bound::Excluded(to))) {
                 let (key, value) = row?;
+                weigh_in_cache(db, &key, &value)?;
                 // A panic of `each` says nothing about the rows, so it is passed on.
                 match catch_unwind(AssertUnwindSafe(|| each(&key, &value))) {
                     Ok(ControlFlow::Continue(())) => last = Some(key),
@@ -312,14 +368,19 @@ impl RowStore for SledRows {
         if from >= to {
             return Ok(None);
         }
-        self.read(|db| db.range(from..to).next_back().map(|row| row.map(owned)).transpose())
+        self.read(|db| {
+            let Some((key, value)) = db.range(from..to).next_back().transpose()? else { return Ok(None) };
+            weigh_in_cache(db, &key, &value)?;
+            Ok(Some((key.to_vec(), value.to_vec())))
+        })
     }
 
     fn apply(&self, batch: RowBatch) -> io::Result<()> {
         self.write(|state| {
             self.reserved.grow(&self.directory)?;
             let is_flushed = self.finish(state)?;
-            if batch.len() <= ROWS_AT_ONCE_MAX || batch.is_indivisible() {
+            let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
+            if rows <= ROWS_AT_ONCE_MAX || batch.is_indivisible() {
                 return self.apply_step(batch);
             }
             if !is_flushed {
@@ -343,6 +404,34 @@ impl RowStore for SledRows {
         self.write(|state| self.flush_with(state))
     }
 
+    fn compact(&self, free_bytes: u64) -> io::Result<()> {
+        let file_bytes = fs::metadata(self.directory.join("db"))?.len();
+        let worth_below = (file_bytes.saturating_sub(WASTE_BYTES_MIN)).min(free_bytes) / WASTE_FACTOR;
+        // Page by page, because writers wait for a read.
+        let (mut row_bytes, mut from) = (0, Vec::new());
+        while row_bytes < worth_below
+            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
+        {
+            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+            from = [last, &[0][..]].concat();
+        }
+        if row_bytes >= worth_below {
+            return Ok(());
+        }
+        tracing::info!(file_bytes, row_bytes, "copying the row store, to give back the space that it does not need");
+        self.write(|state| {
+            self.finish(state)?;
+            self.flush_with(state)?;
+            match self.copy() {
+                Ok(()) => self.syncs.note(self.change_to_copy()),
+                Err(error) => {
+                    tracing::warn!(%error, "the row store was not copied; the next start tries again");
+                    sled_copy::recover(&self.directory)
+                }
+            }
+        })
+    }
+
     fn close(&self) -> io::Result<()> {
         self.flush()?;
         let db = write_lock(&self.db).take();
@@ -351,8 +440,14 @@ impl RowStore for SledRows {
     }
 }
 
-fn owned((key, value): (sled::IVec, sled::IVec)) -> Row {
-    (key.to_vec(), value.to_vec())
+/// For how many small rows one with this value counts.
+fn weight(value: Option<&[u8]>) -> usize {
+    1 + value.map_or(0, <[u8]>::len) / ROW_BYTES
+}
+
+/// Accesses a row that was just read as often as it counts.
+fn weigh_in_cache(db: &sled::Db, key: &[u8], value: &[u8]) -> sled::Result<()> {
+    (1..weight(Some(value))).try_for_each(|_| db.contains_key(key).map(drop))
 }
 
 fn io_error(error: sled::Error) -> io::Error {

@@ -4,11 +4,13 @@ use super::*;
 use crate::rollup::rows::{conformance, flush_since};
 use crate::rollup::sled_opening::{asides, is_locked, open_caught};
 
+const CACHE_BYTES: u64 = 32 << 20;
+
 #[test]
 fn sled_is_a_row_store() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("rollups");
-    conformance::run(|| Box::new(SledRows::open(&path, 0).unwrap()));
+    conformance::run(|| Box::new(SledRows::open(&path, 0, CACHE_BYTES).unwrap()));
 }
 
 fn one(key: &[u8]) -> RowBatch {
@@ -58,12 +60,12 @@ fn what_an_earlier_process_left_in_memory_is_read_from_the_disk_again() {
         return; // A file system that is nothing but memory, or a kernel that counts nothing.
     }
     let path = parent.path().join("rollups");
-    SledRows::open(&path, 0).unwrap().close().unwrap();
+    SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap();
     // sled reads its own files while it opens; one that it does not know, in a directory below, shows what is read before.
     fs::create_dir_all(path.join("below")).unwrap();
     let unknown = written(path.join("below/unknown"));
     assert!(!is_read_from_disk(&unknown));
-    assert!(reads_from_disk(|| SledRows::open(&path, 0).unwrap().close().unwrap()));
+    assert!(reads_from_disk(|| SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap()));
 }
 
 #[cfg(target_os = "linux")]
@@ -71,15 +73,15 @@ fn what_an_earlier_process_left_in_memory_is_read_from_the_disk_again() {
 fn a_store_that_the_disk_does_not_give_is_left_alone() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     rows.apply(one(b"k")).unwrap();
     rows.close().unwrap();
     // Reading it fails with EIO, as where a sector is bad.
     std::os::unix::fs::symlink("/proc/self/mem", path.join("snap.0000000000000001")).unwrap();
-    let refusal = SledRows::open(&path, 1).map(drop).unwrap_err();
+    let refusal = SledRows::open(&path, 1, CACHE_BYTES).map(drop).unwrap_err();
     assert!(refusal.to_string().contains("rebuilt from the log and from other nodes"), "{refusal}");
     fs::remove_file(path.join("snap.0000000000000001")).unwrap();
-    let rows = SledRows::open(&path, 2).unwrap();
+    let rows = SledRows::open(&path, 2, CACHE_BYTES).unwrap();
     assert!(rows.get(b"k").unwrap().is_some() && !rows.was_moved_aside());
 }
 
@@ -88,12 +90,12 @@ fn a_store_that_does_not_open_is_moved_aside_and_only_the_newest_are_kept() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("rollups");
     for now_ms in 1..=5 {
-        let rows = SledRows::open(&path, 0).unwrap();
+        let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
         assert_eq!(rows.get(b"k").unwrap(), None, "opened fresh");
         rows.apply(one(b"k")).unwrap();
         rows.close().unwrap();
         fs::write(path.join("snap.9999999999999999"), b"damaged").unwrap();
-        SledRows::open(&path, now_ms).unwrap().close().unwrap();
+        SledRows::open(&path, now_ms, CACHE_BYTES).unwrap().close().unwrap();
     }
     let kept: Vec<_> = asides(parent.path(), "rollups").unwrap();
     let names: Vec<_> = kept.iter().map(|path| path.file_name().unwrap().to_string_lossy().into_owned()).collect();
@@ -104,11 +106,11 @@ fn a_store_that_does_not_open_is_moved_aside_and_only_the_newest_are_kept() {
 fn a_snapshot_that_was_being_written_when_the_power_went_costs_no_row() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     rows.apply(one(b"k")).unwrap();
     rows.close().unwrap();
     fs::write(path.join("snap.9999999999999999.generating"), b"half").unwrap();
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     assert!(rows.get(b"k").unwrap().is_some() && !rows.was_moved_aside());
 }
 
@@ -150,7 +152,7 @@ fn a_store_is_read_on_a_full_disk_and_written_when_there_is_room() {
     let test = "rollup::sled_rows::tests::a_store_is_read_on_a_full_disk_and_written_when_there_is_room";
     let Some(disk) = on_a_small_disk(test) else { return };
     let path = disk.join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     rows.apply(many(b"old", &[7; 100])).unwrap();
     rows.flush().unwrap();
     let ballast = fill(&disk.join("ballast"));
@@ -161,12 +163,12 @@ fn a_store_is_read_on_a_full_disk_and_written_when_there_is_room() {
     };
     assert!(is_refused(&rows) && is_refused(&rows));
     drop(rows);
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     assert!(is_refused(&rows) && !rows.was_moved_aside());
     ballast.set_len(0).unwrap();
     rows.apply(many(b"new", &[8; 100])).unwrap();
     rows.close().unwrap();
-    assert!(is_whole(&SledRows::open(&path, 0).unwrap(), b"new", &[8; 100]));
+    assert!(is_whole(&SledRows::open(&path, 0, CACHE_BYTES).unwrap(), b"new", &[8; 100]));
 }
 
 #[cfg(target_os = "linux")]
@@ -175,7 +177,7 @@ fn a_store_that_finds_no_room_to_open_keeps_its_rows() {
     let test = "rollup::sled_rows::tests::a_store_that_finds_no_room_to_open_keeps_its_rows";
     let Some(disk) = on_a_small_disk(test) else { return };
     let path = disk.join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     rows.apply(many(b"old", &[7; 100])).unwrap();
     rows.close().unwrap();
     fs::remove_file(disk.join("rollups.room")).unwrap();
@@ -183,7 +185,7 @@ fn a_store_that_finds_no_room_to_open_keeps_its_rows() {
     let mut refusals = 0;
     // From no room at all to enough of it.
     let rows = loop {
-        match SledRows::open(&path, 0) {
+        match SledRows::open(&path, 0, CACHE_BYTES) {
             Ok(rows) => break rows,
             Err(error) => assert!(is_exhausted(&error), "{error}"),
         }
@@ -219,7 +221,7 @@ fn is_whole(rows: &SledRows, first: &[u8], value: &[u8]) -> bool {
 fn a_large_batch_is_written_down_until_it_is_flushed_and_not_taken_again_over_a_later_one() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     rows.apply(many(b"old", b"old")).unwrap();
     assert!(is_whole(&rows, b"old", b"old") && rows.redo.read().unwrap().is_some());
     let mut small = RowBatch::default();
@@ -227,7 +229,7 @@ fn a_large_batch_is_written_down_until_it_is_flushed_and_not_taken_again_over_a_
     rows.apply(small).unwrap();
     assert_eq!(rows.redo.read().unwrap(), None, "flushed before anything else was applied");
     rows.close().unwrap();
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     assert!(is_whole(&rows, b"new", b"old"));
     rows.apply(many(b"newer", b"newer")).unwrap();
     rows.flush().unwrap();
@@ -237,10 +239,10 @@ fn a_large_batch_is_written_down_until_it_is_flushed_and_not_taken_again_over_a_
 
 #[test]
 fn a_large_batch_of_which_a_crash_left_a_part_is_whole_after_the_next_start() {
-    for steps in [0, 1, 16, 17] {
+    for steps in [0, 1, MANY / STEP_ROWS, MANY.div_ceil(STEP_ROWS)] {
         let parent = tempfile::tempdir().unwrap();
         let path = parent.path().join("rollups");
-        let rows = SledRows::open(&path, 0).unwrap();
+        let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
         rows.apply(many(b"old", b"old")).unwrap();
         rows.flush().unwrap();
         let batch = many(b"new", b"new");
@@ -249,7 +251,7 @@ fn a_large_batch_of_which_a_crash_left_a_part_is_whole_after_the_next_start() {
             rows.apply_step(step.to_vec()).unwrap();
         }
         drop(rows);
-        let rows = SledRows::open(&path, 0).unwrap();
+        let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
         assert!(is_whole(&rows, b"new", b"new"), "{steps} steps");
         assert!(!rows.was_moved_aside() && rows.redo.read().unwrap().is_none());
     }
@@ -259,7 +261,7 @@ fn a_large_batch_of_which_a_crash_left_a_part_is_whole_after_the_next_start() {
 fn a_large_batch_that_found_the_disk_full_is_whole_before_the_next_is_applied() {
     for redo_state in [RedoState::Partial, RedoState::Applied] {
         let parent = tempfile::tempdir().unwrap();
-        let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+        let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
         rows.redo.write(&many(b"old", b"old"), &rows.syncs).unwrap();
         *rows.lock_redo_state() = redo_state;
         // The database that is opened again may lack all that was not flushed.
@@ -276,7 +278,7 @@ fn a_large_batch_that_found_the_disk_full_is_whole_before_the_next_is_applied() 
 fn a_large_batch_that_found_the_disk_full_is_whole_once_it_is_settled() {
     for redo_state in [RedoState::Partial, RedoState::Applied] {
         let parent = tempfile::tempdir().unwrap();
-        let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+        let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
         rows.redo.write(&many(b"old", b"old"), &rows.syncs).unwrap();
         *rows.lock_redo_state() = redo_state;
         rows.has_failed.store(true, Relaxed);
@@ -288,7 +290,7 @@ fn a_large_batch_that_found_the_disk_full_is_whole_once_it_is_settled() {
 #[test]
 fn a_writer_that_has_not_flushed_hears_that_another_found_the_disk_full() {
     let parent = tempfile::tempdir().unwrap();
-    let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+    let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     let losses = rows.losses();
     rows.apply(one(b"k")).unwrap();
     rows.note_full();
@@ -301,7 +303,7 @@ fn a_writer_that_has_not_flushed_hears_that_another_found_the_disk_full() {
 #[test]
 fn an_indivisible_batch_is_applied_at_once() {
     let parent = tempfile::tempdir().unwrap();
-    let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+    let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     let mut batch = many(b"old", b"old");
     batch.make_indivisible();
     rows.apply(batch).unwrap();
@@ -311,7 +313,7 @@ fn an_indivisible_batch_is_applied_at_once() {
 #[test]
 fn a_flush_does_not_forget_a_large_batch_that_is_not_whole() {
     let parent = tempfile::tempdir().unwrap();
-    let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+    let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     rows.redo.write(&many(b"old", b"old"), &rows.syncs).unwrap();
     *rows.lock_redo_state() = RedoState::Partial;
     rows.flush().unwrap();
@@ -324,12 +326,12 @@ fn a_batch_that_is_written_down_belongs_to_its_store() {
     let path = parent.path().join("rollups");
     let redo = Redo::beside(&path);
     redo.write(&many(b"old", b"old"), &Syncs::default()).unwrap();
-    let rows = SledRows::open(&path, 0).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     assert!(values(&rows).is_empty() && !rows.was_moved_aside(), "the store was gone, so its batch is, too");
     rows.apply(many(b"old", b"old")).unwrap();
     drop(rows);
     fs::write(parent.path().join("rollups.redo"), b"damaged").unwrap();
-    let rows = SledRows::open(&path, 7).unwrap();
+    let rows = SledRows::open(&path, 7, CACHE_BYTES).unwrap();
     assert!(values(&rows).is_empty() && rows.was_moved_aside(), "a part of the batch may be in the store");
     assert_eq!(redo.read().unwrap(), None);
 }
@@ -338,8 +340,8 @@ fn a_batch_that_is_written_down_belongs_to_its_store() {
 fn a_store_in_use_is_left_alone() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("rollups");
-    let rows = SledRows::open(&path, 0).unwrap();
-    assert!(matches!(open_caught(&path), Err(OpenError::External(error)) if is_locked(&error)));
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
+    assert!(matches!(open_caught(&path, CACHE_BYTES), Err(OpenError::External(error)) if is_locked(&error)));
     rows.apply(one(b"k")).unwrap();
     assert!(asides(parent.path(), "rollups").unwrap().is_empty());
 }
@@ -347,7 +349,7 @@ fn a_store_in_use_is_left_alone() {
 #[test]
 fn a_closed_store_answers_nothing() {
     let parent = tempfile::tempdir().unwrap();
-    let rows = SledRows::open(&parent.path().join("rollups"), 0).unwrap();
+    let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
     rows.close().unwrap();
     assert!(rows.get(b"k").is_err() && rows.flush().is_err());
 }
@@ -355,4 +357,51 @@ fn a_closed_store_answers_nothing() {
 #[test]
 fn a_page_that_does_not_check_out_is_damage() {
     assert_eq!(io_error(sled::Error::Corruption { at: None, bt: () }).kind(), io::ErrorKind::InvalidData);
+}
+
+#[test]
+fn a_store_of_mostly_removed_rows_gives_their_space_back_if_there_is_room_for_a_copy() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path().join("rollups");
+    let file_bytes = || fs::metadata(path.join("db")).unwrap().len();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
+    rows.apply(many(b"old", &[7; 6000])).unwrap();
+    rows.apply(many(b"new", b"new")).and_then(|()| rows.flush()).unwrap();
+    rows.compact(1000).unwrap();
+    assert!(file_bytes() > WASTE_BYTES_MIN, "{}", file_bytes());
+    rows.apply(one(b"before")).unwrap();
+    rows.compact(u64::MAX).unwrap();
+    assert!(file_bytes() < WASTE_BYTES_MIN / 4, "{}", file_bytes());
+    rows.apply(one(b"after")).and_then(|()| rows.close()).unwrap();
+    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
+    assert!(is_whole(&rows, b"new", b"new"));
+    assert_eq!(rows.scan(b"a", b"c", 9).unwrap().len(), 2);
+}
+
+#[test]
+fn a_crash_while_a_store_is_replaced_by_its_copy_leaves_one_of_them() {
+    for (left, counts) in [
+        (&["rollups", "rollups.copy"][..], "rollups"),
+        (&["rollups", "rollups.new"], "rollups.new"),
+        (&["rollups.new"], "rollups.new"),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        for name in left {
+            let db = open_caught(&parent.path().join(name), CACHE_BYTES).unwrap();
+            db.insert(b"name", *name).and_then(|_| db.flush()).unwrap();
+        }
+        let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
+        assert_eq!(rows.get(b"name").unwrap().unwrap(), counts.as_bytes());
+        assert!(["rollups.copy", "rollups.new"].iter().all(|name| !parent.path().join(name).exists()));
+    }
+}
+
+#[test]
+fn nobody_reads_what_a_full_disk_has_left_in_the_cache() {
+    let parent = tempfile::tempdir().unwrap();
+    let rows = SledRows::open(&parent.path().join("rollups"), 0, CACHE_BYTES).unwrap();
+    rows.apply(one(b"k")).and_then(|()| rows.flush()).unwrap();
+    rows.note_full();
+    assert_eq!(rows.scan(b"a", b"z", 9).unwrap().len(), 1);
+    assert!(!rows.has_failed.load(Relaxed), "the read has opened the store again first");
 }

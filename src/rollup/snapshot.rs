@@ -9,21 +9,23 @@
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
 //! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), rollups, quarantined
-//! entries. Each group is in the order of its suffixes. The digests in the header cover these rows.
+//! entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
+//! own here: how a replica keeps them in blocks is its own matter.
 //!
 //! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a write-out
 //! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
 
-use super::error::Error;
+use super::blocks::AppHour;
+use super::error::{Error, damaged};
 use super::identities::{EdgeSlot, ProducerSlot};
 use super::keys::{self, Generation, RowKind};
-use super::load;
 use super::overlay::Overlay;
 use super::quarantine;
 use super::rows::Row;
 use super::sequence_windows::{Owner, SequenceWindow, Slot};
 use super::state::{Condition, PartitionState, Shared};
 use super::summary::StateSummary;
+use crate::format::StoredRollup;
 use crate::format::codec::{self, put_bytes, put_varint};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -68,7 +70,7 @@ enum Stage {
     Header,
     Producers,
     Edges,
-    Rollups(Vec<u8>),
+    Rollups,
     Quarantined(Vec<u8>),
     End,
     Over,
@@ -89,7 +91,7 @@ impl PartitionState {
             Condition::Closed => return Err(Error::Closed),
         }
         // From now on write-outs keep old values here.
-        let overlay = Arc::new(Mutex::new(Overlay::new(unwritten.rows)));
+        let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.apps)));
         inner.snapshots.retain(|overlay| overlay.strong_count() > 0);
         inner.snapshots.push(Arc::downgrade(&overlay));
         Ok(Capture {
@@ -156,6 +158,33 @@ impl Capture {
         }
     }
 
+    /// The next rollups, `None` after the last. Those that are taken here are in no chunk. Blocks.
+    pub fn next_rollups(&mut self) -> Result<Option<Vec<(AppHour, StoredRollup)>>, Error> {
+        if self.lock_overlay().is_over() {
+            return Ok(None);
+        }
+        let taken = self.lock_overlay().taken();
+        let page = self.shared.blocks(self.generation).page(taken);
+        self.check_current()?;
+        let page = page.inspect_err(|error| self.shared.report(self.generation, error))?;
+        Ok(Some(self.lock_overlay().take_page(page)))
+    }
+
+    /// Bytes of the old values that write-outs had to keep for it.
+    pub fn kept_bytes(&self) -> usize {
+        self.lock_overlay().kept_bytes()
+    }
+
+    /// An error if rows of its generation may have been removed.
+    fn check_current(&self) -> Result<(), Error> {
+        let inner = self.shared.lock();
+        match inner.condition {
+            Condition::Closed => Err(Error::Closed),
+            _ if inner.generation != self.generation => Err(Error::Replaced),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads the next rows into `pending`, and goes to the next stage after the last ones.
     fn read_on(&mut self) -> Result<(), Error> {
         let (rows, next) = match self.stage.clone() {
@@ -165,14 +194,16 @@ impl Capture {
             },
             Stage::Edges => match self.edges.pop_first() {
                 Some((owner, window)) => (window_rows(&owner, &window, EDGE_KINDS), Stage::Edges),
-                None => (Vec::new(), Stage::Rollups(vec![RowKind::Rollup as u8])),
+                None => (Vec::new(), Stage::Rollups),
             },
-            Stage::Rollups(from) => {
-                let (page, end) = self.page(&from, RowKind::Rollup)?;
-                let is_last = end == kind_end(RowKind::Rollup);
-                let rows = self.lock_overlay().take_page(page, end.clone());
-                (rows, if is_last { Stage::Quarantined(vec![RowKind::Quarantined as u8]) } else { Stage::Rollups(end) })
-            }
+            Stage::Rollups => match self.next_rollups()? {
+                Some(page) => {
+                    let rows =
+                        page.iter().map(|((app, hour), stored)| (keys::rollup(app, *hour), stored.encode().into()));
+                    (rows.collect(), Stage::Rollups)
+                }
+                None => (Vec::new(), Stage::Quarantined(vec![RowKind::Quarantined as u8])),
+            },
             Stage::Quarantined(from) => {
                 let (page, end) = self.page(&from, RowKind::Quarantined)?;
                 let is_last = end == kind_end(RowKind::Quarantined);
@@ -190,17 +221,10 @@ impl Capture {
         let end = kind_end(kind);
         let (from, to) = (self.shared.key(self.generation, from), self.shared.key(self.generation, &end));
         let page = self.shared.rows.scan(&from, &to, PAGE_ROWS)?;
-        let inner = self.shared.lock();
-        if inner.condition == Condition::Closed {
-            return Err(Error::Closed);
-        }
-        if inner.generation != self.generation {
-            return Err(Error::Replaced);
-        }
-        drop(inner);
+        self.check_current()?;
         let mut rows = Vec::with_capacity(page.len());
         for (key, value) in page {
-            let (_, suffix) = keys::split(&key).ok_or_else(|| load::damaged(self.shared.id, &key, "key"))?;
+            let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(self.shared.id, &key, "key"))?;
             rows.push((suffix.to_vec(), value));
         }
         let next = match rows.last() {

@@ -20,24 +20,26 @@
 //! is locked first. A checkpoint may hold it for milliseconds, so applying events never needs it, and reads that may have to wait
 //! for it ([`Shared::may_wait`]) run on a thread for blocking work.
 
+use super::blocks::Blocks;
 use super::damage::{self, Damage};
 use super::error::Error;
 use super::identities::{Identities, Limits};
 use super::keys::{self, Generation};
 use super::load;
 use super::overlay::Overlay;
-use super::recent::Recent;
-use super::rows::RowStore;
+use super::recent::{Amount, Recent};
+use super::rows::{RowStore, flush_since};
 use super::summary::{Digest, StateSummary};
 use super::tail::{EntryKind, Tail};
 use crate::domain::{Acceptance, AppId, Hour, Rollup, SketchConfig};
 use crate::format::{Checkpoint, Consumed, Tally};
 use cluster::environment::{Environment, lock};
 use cluster::{Durable, LogPosition, Offset, PartitionId};
+use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 /// A partition's state machine on this node. Cheap to clone.
@@ -59,8 +61,8 @@ pub(super) struct Shared {
     pub inner: Mutex<Inner>,
     /// How many [`LongHold`]s there are.
     long_holds: AtomicUsize,
-    /// Locked by write-outs, installations of snapshots and removals of old rows, so that only one of them changes the rows at a
-    /// time.
+    /// Locked by write-outs, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
+    /// changes the rows at a time.
     pub writing: Arc<tokio::sync::Mutex<()>>,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
@@ -86,6 +88,14 @@ impl Drop for LongHold<'_> {
     }
 }
 
+/// A partition's share of the node's memory for changed rows.
+#[derive(Clone)]
+pub(super) struct Share {
+    pub amount: Amount,
+    /// Wakes the task that writes out.
+    pub used_up: Arc<Notify>,
+}
+
 /// What the lock of `inner` guards: everything but the rollups in memory.
 pub(super) struct Inner {
     pub generation: Generation,
@@ -97,7 +107,11 @@ pub(super) struct Inner {
     pub identities_at_applied: Identities,
     pub tail: Tail,
     /// [`Recent::dirty`], to be read without its lock.
-    pub recent_dirty: usize,
+    pub recent_dirty: Amount,
+    /// How much of that there may be; `None` until the store has said so.
+    pub share: Option<Share>,
+    /// The last batch for this partition failed. It may be in the row store in part, or be there and still get lost.
+    pub has_failed_write: bool,
     /// The position of the last write-out or installation.
     pub durable: Durable,
     /// Incremented by every capture for a write-out and every installation. Compared before and after reading the store: if it has
@@ -192,7 +206,9 @@ impl PartitionState {
             identities_at_consumed: loaded.identities,
             summary: loaded.summary,
             tail: Tail::default(),
-            recent_dirty: 0,
+            recent_dirty: Amount::default(),
+            share: None,
+            has_failed_write: false,
             durable,
             epoch: 0,
             snapshots: Vec::new(),
@@ -327,6 +343,23 @@ impl Shared {
         keys::key(self.id, generation, suffix)
     }
 
+    /// The rollups of a generation in the row store.
+    pub fn blocks(&self, generation: Generation) -> Blocks<'_> {
+        Blocks { rows: &*self.rows, partition: self.id, generation }
+    }
+
+    /// Makes whole and durable what a failed batch has left, so that the next one can be made from the blocks that are there.
+    /// Blocks.
+    pub fn settle(&self) -> io::Result<()> {
+        if self.lock().has_failed_write {
+            let losses = self.rows.losses();
+            self.rows.finish_interrupted()?;
+            flush_since(&*self.rows, losses)?;
+            self.lock().has_failed_write = false;
+        }
+        Ok(())
+    }
+
     pub fn broken(&self, what: String) -> Error {
         Error::Broken { partition: self.id, what }
     }
@@ -345,7 +378,14 @@ impl Inner {
 
     /// Rows that changed since the last write-out.
     pub fn dirty_rows(&self) -> usize {
-        self.recent_dirty + self.identities_at_consumed.producers.dirty() + self.identities_at_consumed.edges.dirty()
+        self.recent_dirty.rows
+            + self.identities_at_consumed.producers.dirty()
+            + self.identities_at_consumed.edges.dirty()
+    }
+
+    /// The share of memory for changed rows, if it is used up.
+    pub fn used_up_share(&self) -> Option<&Share> {
+        self.share.as_ref().filter(|share| self.recent_dirty.reaches(share.amount))
     }
 
     /// Checks that a checkpoint accounts for every event of its stretch. `deltas`: what its deltas count. The error says what is

@@ -10,7 +10,7 @@ use super::keys;
 use super::rows::{RowStore, flush_since};
 use super::sled_opening;
 use super::sled_rows::SledRows;
-use super::state::{Condition, PartitionState};
+use super::state::{Condition, PartitionState, Share};
 use super::write_out::{Exclusive, Policy, lock_rows, try_lock_rows, write_out};
 use crate::domain::SketchConfig;
 use crate::metrics::StoreMetrics;
@@ -19,7 +19,7 @@ use cluster::environment::{Environment, is_exhausted, lock};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedMutexGuard};
@@ -38,6 +38,8 @@ pub enum Engine {
     Sled {
         /// The node's data directory. The environment's disk must be the same one.
         data_directory: PathBuf,
+        /// Bytes of sled's page cache. Rows that change are cached elsewhere, decoded.
+        cache_bytes: u64,
     },
     /// A journal on the environment's disk, for the simulator.
     Journal,
@@ -56,11 +58,16 @@ struct StoreShared {
     policy: Policy,
     metrics: StoreMetrics,
     partitions: Mutex<BTreeMap<PartitionId, PartitionState>>,
-    /// Wakes the task that writes out.
+    /// Makes the task that writes out write all partitions.
     requested: Notify,
+    /// Makes it look for partitions that are due.
+    used_up: Arc<Notify>,
     is_disk_full: AtomicBool,
-    /// Locked while a partition is verified: one at a time, because that takes memory.
-    verifying: Arc<tokio::sync::Mutex<()>>,
+    /// Locked during upkeep: one partition at a time, because that takes memory.
+    upkeep: tokio::sync::Mutex<()>,
+    /// Partitions whose upkeep is not done yet.
+    upkeeps_left: AtomicUsize,
+    is_closing: AtomicBool,
 }
 
 impl Store {
@@ -86,7 +93,10 @@ impl Store {
             partitions: Mutex::default(),
             requested: Notify::new(),
             is_disk_full: AtomicBool::new(false),
-            verifying: Arc::default(),
+            used_up: Arc::default(),
+            upkeep: tokio::sync::Mutex::default(),
+            upkeeps_left: AtomicUsize::new(0),
+            is_closing: AtomicBool::new(false),
         };
         let store = Store { shared: Arc::new(shared) };
         let writer = store.clone();
@@ -101,20 +111,51 @@ impl Store {
         let shared = Arc::clone(&self.shared);
         let opened = self.shared.environment.tasks.blocking(move || shared.open_state(id)).await?;
         self.lock().insert(id, opened.clone());
+        self.divide_memory();
         self.shared
             .metrics
             .rebuilds
             .inc_by(u64::from(opened.shared.damaged_generation.is_some() && exclusive.is_none()));
         let tasks = &self.shared.environment.tasks;
         tasks.spawn("old rollups", opened.clone().remove_old_generations());
-        tasks.spawn("rollup check", opened.clone().verify_later(Arc::clone(&self.shared.verifying)));
+        self.shared.upkeeps_left.fetch_add(1, Ordering::Relaxed);
+        tasks.spawn("rollup upkeep", self.clone().keep_up(opened.clone()));
         Ok(opened)
+    }
+
+    /// Gives each open partition its share of the memory for changed rows.
+    fn divide_memory(&self) {
+        let states = self.lock();
+        let share = Share { amount: self.shared.policy.share(states.len()), used_up: Arc::clone(&self.shared.used_up) };
+        states.values().for_each(|state| state.shared.lock().share = Some(share.clone()));
+    }
+
+    /// Does the upkeep of a partition that was just opened. After that of the last one, the store gives back what has become free.
+    async fn keep_up(self, state: PartitionState) {
+        let outcome = state.keep_up(&self.shared.upkeep).await;
+        let is_last = self.shared.upkeeps_left.fetch_sub(1, Ordering::Relaxed) == 1;
+        if let Err(error) = outcome {
+            return tracing::info!(partition = state.id().0, %error, "the stored rollups were not verified and packed");
+        }
+        if !is_last {
+            return;
+        }
+        let _turn = self.shared.upkeep.lock().await;
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
+        let compact = move || shared.rows.compact(shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes));
+        match tasks.blocking(compact).await {
+            Err(error) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
+                tasks.fail(format!("compacting the rollups failed: {error}"));
+            }
+            _ => tracing::info!("the stored rollups are verified and packed"),
+        }
     }
 
     /// Closes a partition, so that its state can no longer change rows. Waits for a write-out under way. While the returned guard
     /// lives, none can begin. `None` if the partition was not open.
     async fn close_partition(&self, id: PartitionId) -> Option<OwnedMutexGuard<()>> {
         let state = self.lock().remove(&id)?;
+        self.divide_memory();
         let exclusive = Arc::clone(&state.shared.writing).lock_owned().await;
         state.shared.lock().condition = Condition::Closed;
         Some(exclusive)
@@ -167,7 +208,10 @@ impl Store {
     /// Writes out all partitions and closes the files.
     pub async fn close(&self) -> Result<(), Error> {
         let written = self.write_out().await;
-        self.lock().clear();
+        self.shared.is_closing.store(true, Ordering::Relaxed);
+        for state in self.partitions() {
+            self.close_partition(state.id()).await;
+        }
         let rows = Arc::clone(&self.shared.rows);
         let closed = self.shared.environment.tasks.blocking(move || rows.close()).await;
         written?;
@@ -176,8 +220,7 @@ impl Store {
 
     async fn write_out_of(&self, states: Vec<Exclusive>) -> Result<usize, Error> {
         let begin = Instant::now();
-        let kept_max = self.shared.policy.rows_share(self.lock().len());
-        let rows = write_out(states, kept_max).await?;
+        let rows = write_out(states).await?;
         if rows > 0 {
             self.shared.metrics.rows_written.inc_by(rows as u64);
             self.shared.metrics.write_out_seconds.observe(begin.elapsed().as_secs_f64());
@@ -192,6 +235,7 @@ impl Store {
             let is_requested = tokio::select! {
                 biased;
                 () = self.shared.requested.notified() => true,
+                () = self.shared.used_up.notified() => false,
                 () = tokio::time::sleep(LOOK_INTERVAL) => false,
             };
             let (now, policy) = (Instant::now(), &self.shared.policy);
@@ -201,8 +245,8 @@ impl Store {
             let partitions = states.len();
             let is_wanted = is_requested || self.is_disk_full();
             let is_due = |state: &PartitionState| is_wanted || policy.is_due(&state.backlog(), partitions, now);
-            let due = states.into_iter().filter(is_due);
-            match self.write_out_of(try_lock_rows(due)).await {
+            let due = states.into_iter().filter(is_due).collect();
+            match self.write_out_of(try_lock_rows(due).await).await {
                 Ok(0) if dirty > 0 => {}
                 Ok(_) => self.shared.is_disk_full.store(false, Ordering::Relaxed),
                 Err(Error::Rows(error)) if is_exhausted(&error) => {
@@ -240,7 +284,7 @@ fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics)
         );
         metrics.rebuilds.inc();
         match engine {
-            Engine::Sled { data_directory } => {
+            Engine::Sled { data_directory, .. } => {
                 sled_opening::move_aside(&data_directory.join(directory), now_ms, "damaged")?;
             }
             Engine::Journal => journal_rows::move_aside(&**disk, directory, now_ms, "damaged")?,
@@ -248,8 +292,8 @@ fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics)
         damage.forget()?;
     }
     let (rows, was_moved_aside): (Arc<dyn RowStore>, bool) = match engine {
-        Engine::Sled { data_directory } => {
-            let rows = SledRows::open(&data_directory.join(directory), now_ms)?;
+        Engine::Sled { data_directory, cache_bytes } => {
+            let rows = SledRows::open(&data_directory.join(directory), now_ms, *cache_bytes)?;
             let was_moved_aside = rows.was_moved_aside();
             (Arc::new(GuardedRows { rows, damage }), was_moved_aside)
         }

@@ -18,6 +18,7 @@
 //!
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
+use crate::domain::{EventTime, Hour};
 use crate::format::codec::{self, Reader, put_bytes, put_varint};
 use crate::format::{Consumed, Error, Tally};
 use bytes::Bytes;
@@ -88,6 +89,11 @@ impl StateSummary {
     /// How far checkpoints have folded the log.
     pub fn reached(&self) -> Consumed {
         Consumed { through: self.offset(), watermark_ms: self.watermark_ms }
+    }
+
+    /// The hour that the log's clock shows.
+    pub fn running_hour(&self) -> Hour {
+        EventTime(self.clock_ms).hour()
     }
 
     /// The position and membership that the log keeps for this state.

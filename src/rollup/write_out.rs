@@ -8,8 +8,9 @@ use super::identities::{EdgeSlot, ProducerSlot};
 use super::keys::{self, Generation, RowKind};
 use super::load::encode_current;
 use super::overlay::Overlay;
+use super::packing::Packing;
 use super::quarantine;
-use super::recent::{Changes, Recent};
+use super::recent::{Amount, Changes, Recent};
 use super::rows::{RowBatch, flush_since};
 use super::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
 use super::state::{Condition, Inner, PartitionState, Shared};
@@ -19,15 +20,19 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// Changed rows that a node keeps in memory before it writes them out, and also written rows that it keeps because they are
-/// likely to change again. Enough for one hour of 100,000 apps. Together they take some 200 MB with sketches of 300 bins, and
-/// three times as much if counts in these are above 65,535.
+/// likely to change again. Enough for one hour of 100,000 apps.
 const ROWS_MAX: usize = 122_880;
+/// What they take with sketches of 300 bins.
+const ROW_BYTES_MAX: usize = 96 << 20;
 
 /// Partitions divide [`Policy::rows_max`] among them. With more than this many, each still gets this share.
 const SHARES_MAX: usize = 3;
+
+/// How long a write-out waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
+const LOCK_WAIT: Duration = Duration::from_millis(500);
 
 /// When a partition is written out.
 #[derive(Debug, Clone)]
@@ -39,13 +44,20 @@ pub struct Policy {
     /// written at each checkpoint. With more, a write-out would take long: a third of them takes sled almost two seconds. As many
     /// written rows stay in memory.
     pub rows_max: usize,
+    /// As soon as its changed rows take its share of this many bytes. As many again may be on their way to the disk.
+    pub row_bytes_max: usize,
     /// As soon as this many bytes of the log wait to be purged.
     pub log_bytes_max: u64,
 }
 
 impl Default for Policy {
     fn default() -> Self {
-        Policy { interval: Duration::from_secs(60), rows_max: ROWS_MAX, log_bytes_max: 256 << 20 }
+        Policy {
+            interval: Duration::from_secs(60),
+            rows_max: ROWS_MAX,
+            row_bytes_max: ROW_BYTES_MAX,
+            log_bytes_max: 256 << 20,
+        }
     }
 }
 
@@ -56,21 +68,29 @@ pub struct Backlog {
     pub since: Option<Instant>,
     /// Rows that have changed.
     pub dirty_rows: usize,
+    /// About how many bytes they take in memory.
+    pub dirty_bytes: usize,
     /// Bytes of the log between what is durable and `consumed`.
     pub log_bytes: u64,
 }
 
 impl Policy {
-    /// The share of one partition in [`Policy::rows_max`], if the node has this many.
-    pub fn rows_share(&self, partitions: usize) -> usize {
-        (self.rows_max / partitions.clamp(1, SHARES_MAX)).max(1)
+    /// The default for another amount of memory.
+    pub fn within(row_bytes_max: usize) -> Policy {
+        Policy { rows_max: row_bytes_max / (ROW_BYTES_MAX / ROWS_MAX), row_bytes_max, ..Policy::default() }
+    }
+
+    /// How much of one partition may change before it is written out, if the node has this many.
+    pub(super) fn share(&self, partitions: usize) -> Amount {
+        let rows = (self.rows_max / partitions.clamp(1, SHARES_MAX)).max(1);
+        Amount { rows, bytes: self.row_bytes_max / partitions.max(1) }
     }
 
     /// Whether a write-out of a partition is due, if the node has this many.
     pub fn is_due(&self, backlog: &Backlog, partitions: usize, now: Instant) -> bool {
         let Some(since) = backlog.since else { return false };
         now.saturating_duration_since(since) >= self.interval
-            || backlog.dirty_rows >= self.rows_share(partitions)
+            || Amount { rows: backlog.dirty_rows, bytes: backlog.dirty_bytes }.reaches(self.share(partitions))
             || backlog.log_bytes >= self.log_bytes_max
     }
 }
@@ -79,19 +99,18 @@ impl Policy {
 struct WriteOut {
     shared: Arc<Shared>,
     captured: Option<Captured>,
-    /// How many written rows may stay in memory.
-    kept_max: usize,
     _exclusive: OwnedMutexGuard<()>,
 }
 
 impl WriteOut {
     fn write(&self) -> Result<usize, Error> {
-        self.captured.as_ref().map_or(Ok(0), |captured| self.shared.write(captured))
+        let Some(captured) = &self.captured else { return Ok(0) };
+        self.shared.write(captured).inspect_err(|error| self.shared.report(captured.generation, error))
     }
 
     fn written(mut self) {
         if let Some(captured) = self.captured.take() {
-            self.shared.written(captured, self.kept_max);
+            self.shared.written(captured);
         }
     }
 }
@@ -139,24 +158,23 @@ pub(super) async fn lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
     exclusive
 }
 
-/// Locks the rows of those partitions whose lock is free. A partition that is installing a snapshot must not delay the others.
-pub(super) fn try_lock_rows(states: impl IntoIterator<Item = PartitionState>) -> Vec<Exclusive> {
-    let locked = states.into_iter().filter_map(|state| {
-        let guard = Arc::clone(&state.shared.writing).try_lock_owned().ok()?;
-        Some((state, guard))
-    });
-    locked.collect()
+/// Locks the rows of those partitions whose lock is free soon. A partition that is installing a snapshot must not stop the others.
+pub(super) async fn try_lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
+    let (mut exclusive, deadline) = (Vec::new(), Instant::now() + LOCK_WAIT);
+    for state in states {
+        if let Ok(guard) = timeout_at(deadline, Arc::clone(&state.shared.writing).lock_owned()).await {
+            exclusive.push((state, guard));
+        }
+    }
+    exclusive
 }
 
-/// Writes out the partitions that have changed; durable on return. `kept_max`: how many written rows of each may stay in memory.
-/// Returns the number of rows.
-pub(super) async fn write_out(states: Vec<Exclusive>, kept_max: usize) -> Result<usize, Error> {
+/// Writes out the partitions that have changed; durable on return. Returns the number of rows.
+pub(super) async fn write_out(states: Vec<Exclusive>) -> Result<usize, Error> {
     let Some((first, _)) = states.first() else { return Ok(0) };
     let (tasks, rows) = (first.shared.environment.tasks.clone(), Arc::clone(&first.shared.rows));
     // Not with the low priority of background work: its thread could be interrupted while it holds the locks.
-    let outs = tasks
-        .blocking(move || states.into_iter().filter_map(|state| capture(state, kept_max)).collect::<Vec<_>>())
-        .await;
+    let outs = tasks.blocking(move || states.into_iter().filter_map(capture).collect::<Vec<_>>()).await;
     if outs.is_empty() {
         return Ok(0);
     }
@@ -176,7 +194,7 @@ pub(super) async fn write_out(states: Vec<Exclusive>, kept_max: usize) -> Result
 }
 
 /// Captures the changes of a partition; `None` if there are none.
-fn capture((state, exclusive): Exclusive, kept_max: usize) -> Option<WriteOut> {
+fn capture((state, exclusive): Exclusive) -> Option<WriteOut> {
     let shared = Arc::clone(&state.shared);
     let captured = {
         let _long_hold = shared.begin_long_hold();
@@ -187,7 +205,7 @@ fn capture((state, exclusive): Exclusive, kept_max: usize) -> Option<WriteOut> {
         shared.lock().recent_dirty = recent.dirty();
         Captured { taken, ..captured }
     };
-    Some(WriteOut { shared, captured: Some(captured), kept_max, _exclusive: exclusive })
+    Some(WriteOut { shared, captured: Some(captured), _exclusive: exclusive })
 }
 
 impl PartitionState {
@@ -197,13 +215,14 @@ impl PartitionState {
         Backlog {
             since: inner.behind_since,
             dirty_rows: inner.dirty_rows(),
+            dirty_bytes: inner.recent_dirty.bytes,
             log_bytes: inner.consumed_bytes - inner.durable_bytes,
         }
     }
 
     /// Writes out this partition alone; see [`super::Store::write_out`].
     pub async fn write_out(&self) -> Result<(), Error> {
-        write_out(lock_rows(vec![self.clone()]).await, ROWS_MAX).await.map(|_| ())
+        write_out(lock_rows(vec![self.clone()]).await).await.map(|_| ())
     }
 }
 
@@ -230,6 +249,7 @@ impl Inner {
     /// Marks all that was captured as changed again, because it may not be in the rows.
     fn not_written(&mut self, captured: Captured, recent: &mut Recent) {
         recent.not_written();
+        self.has_failed_write = true;
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
         self.identities_at_consumed.edges.return_dirty(pieces(captured.edges));
@@ -238,21 +258,33 @@ impl Inner {
 }
 
 impl Shared {
-    /// Writes one partition's batch. Before that, keeps the old values for snapshots that are being sent. Blocks.
-    fn write(&self, captured: &Captured) -> Result<usize, Error> {
-        for overlay in &captured.overlays {
-            for (suffix, _) in &captured.taken.rows {
-                if lock(overlay).needs(suffix) {
-                    let old = self.rows.get(&self.key(captured.generation, suffix))?;
-                    lock(overlay).keep(suffix, old);
-                }
+    /// Keeps the old values of changed rollups for a snapshot that is being sent. Blocks.
+    fn keep_old(&self, captured: &Captured, overlay: &Mutex<Overlay>) -> Result<(), Error> {
+        for (app, rows) in &captured.taken.apps {
+            let needed: Vec<_> =
+                rows.iter().map(|(hour, _)| *hour).filter(|hour| lock(overlay).needs(app, *hour)).collect();
+            let mut found = self.blocks(captured.generation).find(app, &needed)?.into_iter().peekable();
+            for hour in needed {
+                lock(overlay).keep(app, hour, found.next_if(|(found, _)| *found == hour).map(|(_, old)| old));
             }
         }
-        let mut batch = RowBatch::default();
-        let generation = captured.generation;
-        for (suffix, row) in &captured.taken.rows {
-            batch.put(self.key(generation, suffix), row.stored().encode().into());
+        Ok(())
+    }
+
+    /// Writes one partition's batch. Returns the number of rows, with each rollup counted as one. Blocks.
+    fn write(&self, captured: &Captured) -> Result<usize, Error> {
+        self.settle()?;
+        for overlay in &captured.overlays {
+            self.keep_old(captured, overlay)?;
         }
+        let (mut batch, generation) = (RowBatch::default(), captured.generation);
+        let running = Some(captured.summary.running_hour());
+        let mut packing = Packing { blocks: self.blocks(generation), running, batch: &mut batch };
+        for (app, rows) in &captured.taken.apps {
+            let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
+            packing.put(app, &changed)?;
+        }
+        let blocks = batch.len();
         if !captured.taken.quarantined.is_empty() {
             // An entry has many rows, and readers must find all of them or none.
             batch.make_indivisible();
@@ -264,7 +296,7 @@ impl Shared {
         self.put_pieces(&mut batch, generation, &captured.edges, [RowKind::EdgeHead, RowKind::EdgeChunk]);
         batch.put(self.key(generation, &keys::state()), captured.summary.encode());
         batch.put(keys::current(self.id), encode_current(generation));
-        let rows = batch.len();
+        let rows = batch.len() - blocks + captured.taken.rows();
         self.rows.apply(batch)?;
         Ok(rows)
     }
@@ -291,7 +323,7 @@ impl Shared {
     }
 
     /// Notes that what was captured is durable.
-    fn written(&self, captured: Captured, kept_max: usize) {
+    fn written(&self, captured: Captured) {
         {
             let inner = self.lock();
             let (old, new) = (inner.durable.position, captured.summary.consumed);
@@ -300,7 +332,8 @@ impl Shared {
         }
         let _long_hold = self.begin_long_hold();
         let mut recent = self.lock_recent();
-        recent.written(&captured.taken, kept_max);
+        let share = self.lock().share.as_ref().map(|share| share.amount);
+        recent.written(&captured.taken, share);
         let mut inner = self.lock();
         inner.recent_dirty = recent.dirty();
         inner.durable = captured.summary.durable();
@@ -311,7 +344,7 @@ impl Shared {
         tracing::debug!(
             partition = self.id.0,
             offset = position.map(|position| position.offset.0),
-            rows = captured.taken.rows.len(),
+            rows = captured.taken.rows(),
             "rollups written out"
         );
         self.durable.send_if_modified(|durable| std::mem::replace(durable, position) != position);
@@ -348,9 +381,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_write_out_is_due_by_age_rows_or_log() {
-        let policy = Policy { interval: Duration::from_secs(60), rows_max: 10, log_bytes_max: 1000 };
+        let policy =
+            Policy { interval: Duration::from_secs(60), rows_max: 10, row_bytes_max: 9900, log_bytes_max: 1000 };
         let now = Instant::now();
-        let behind = Backlog { since: Some(now), dirty_rows: 9, log_bytes: 999 };
+        let behind = Backlog { since: Some(now), dirty_rows: 9, dirty_bytes: 99, log_bytes: 999 };
         assert!(!policy.is_due(&behind, 1, now + Duration::from_secs(59)));
         assert!(policy.is_due(&behind, 1, now + Duration::from_secs(60)));
         assert!(policy.is_due(&Backlog { dirty_rows: 10, ..behind }, 1, now));
@@ -358,7 +392,8 @@ mod tests {
         assert!(policy.is_due(&Backlog { dirty_rows: 5, ..behind }, 2, now), "its share of them");
         assert!(!policy.is_due(&Backlog { dirty_rows: 2, ..behind }, 99, now), "a third of them at least");
         assert!(policy.is_due(&Backlog { dirty_rows: 3, ..behind }, 99, now));
-        let nothing = Backlog { since: None, dirty_rows: 10, log_bytes: 1000 };
+        assert!(policy.is_due(&Backlog { dirty_rows: 1, dirty_bytes: 100, ..behind }, 99, now), "all share the bytes");
+        let nothing = Backlog { since: None, dirty_rows: 10, dirty_bytes: 9900, log_bytes: 1000 };
         assert!(!policy.is_due(&nothing, 1, now + Duration::from_secs(3600)), "nothing would become durable");
     }
 }

@@ -114,6 +114,8 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Result<Written, WriteError>, Refusal> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
+        // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
+        let units = if term.is_some() { 0 } else { units };
         let credit = timeout_at(deadline, self.inner.credit.clone().acquire_many_owned(units)).await;
         let credit = credit.map_err(|_| Refusal::Failed(AppendError::Deadline))?;
         let credit = credit.expect("the semaphore is never closed");

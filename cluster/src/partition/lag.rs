@@ -2,6 +2,7 @@
 //!
 //! The aggregator reads the log on the leader, and shares its cores with everything that appends. Without a bound it falls behind
 //! for seconds while clients write as fast as they can, and queries for what was just written wait as long.
+//! So appends keep close to it while queries come. At other times they may run ahead for a burst, but not for a whole import.
 
 use crate::ids::Offset;
 use std::collections::VecDeque;
@@ -14,32 +15,47 @@ const BYTES_MAX: usize = 256 << 10;
 /// closely.
 const BYTES_WITH_UNDER_WAY_MAX: usize = 1 << 20;
 const _: () = assert!(BYTES_MAX < BYTES_WITH_UNDER_WAY_MAX);
-/// The longest time between two rounds. So a reader that hangs, or has much to catch up with, slows appends down but does not stop
-/// them.
+/// While nobody waits for the reader, it may be this much time of appending behind.
+const BURST: Duration = Duration::from_secs(3);
+/// Appends go on at this many bytes a second however far the reader is behind, so one that hangs does not stop them. A reader with
+/// a tenth of a core is faster.
+const TRICKLE_BYTES: f64 = (128 << 10) as f64;
+/// The time between two rounds then, at least and at most. The longest is below the time after which entries are sent again.
 const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_millis(1500);
 /// Most rounds that are remembered one by one; further ones are added to the last.
 const ROUNDS_MAX: usize = 1024;
+
+/// Where the reader is that follows the log on its leader.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReaderPosition {
+    /// It has read everything up to here. With `None`, as at the beginning, appends do not wait.
+    pub offset: Option<Offset>,
+    /// Whether queries wait for what it reads.
+    pub is_awaited: bool,
+}
 
 /// What the reader has not read yet.
 #[derive(Default)]
 pub(super) struct Lag {
-    /// Whether rounds have to wait for the reader at all.
-    is_bounded: bool,
+    reader: ReaderPosition,
     /// Bytes of rounds that have begun and are not done.
     under_way: usize,
-    /// Rounds that are done: the last offset and the bytes of each.
-    rounds: VecDeque<(Offset, usize)>,
+    /// Rounds that are done: the last offset and the bytes of each, and when the newest round had begun by then.
+    rounds: VecDeque<(Offset, usize, Option<Instant>)>,
     /// Their bytes together.
     bytes: usize,
     /// When the last round began.
     began: Option<Instant>,
+    /// Its bytes.
+    began_bytes: usize,
 }
 
 impl Lag {
     /// A round of so many bytes begins.
     pub fn begin(&mut self, bytes: usize, now: Instant) {
         self.under_way += bytes;
-        self.began = Some(now);
+        (self.began, self.began_bytes) = (Some(now), bytes);
     }
 
     /// A round of so many bytes is done. `last` is its last entry in the log. Without one, this node does not lead any more, and
@@ -53,16 +69,18 @@ impl Lag {
         };
         self.bytes += bytes;
         if self.rounds.len() < ROUNDS_MAX {
-            self.rounds.push_back((last, bytes));
+            self.rounds.push_back((last, bytes, self.began));
         } else if let Some(newest) = self.rounds.back_mut() {
-            *newest = (last.max(newest.0), newest.1 + bytes);
+            *newest = (last.max(newest.0), newest.1 + bytes, newest.2);
         }
     }
 
-    /// The reader has read everything up to `offset`; `None` if rounds need not wait for it.
-    pub fn reader_at(&mut self, offset: Option<Offset>) {
-        self.is_bounded = offset.is_some();
-        while let Some((_, bytes)) = self.rounds.pop_front_if(|(last, _)| offset.is_none_or(|offset| *last <= offset)) {
+    /// The reader has come this far.
+    pub fn reader_at(&mut self, reader: ReaderPosition) {
+        self.reader = reader;
+        while let Some((_, bytes, _)) =
+            self.rounds.pop_front_if(|(last, ..)| reader.offset.is_none_or(|read| *last <= read))
+        {
             self.bytes -= bytes;
         }
     }
@@ -70,7 +88,10 @@ impl Lag {
     /// The time before which no round may begin, unless the reader catches up.
     pub fn holds_until(&self) -> Option<Instant> {
         let is_far = self.bytes > BYTES_MAX || self.bytes + self.under_way > BYTES_WITH_UNDER_WAY_MAX;
-        self.began.filter(|_| self.is_bounded && is_far).map(|began| began + PAUSE)
+        let began = self.began.filter(|_| is_far && self.reader.offset.is_some())?;
+        let is_burst_over = self.rounds.front().and_then(|(.., at)| *at).is_some_and(|oldest| began - oldest > BURST);
+        let pause = Duration::from_secs_f64(self.began_bytes as f64 / TRICKLE_BYTES).clamp(PAUSE, PAUSE_MAX);
+        (self.reader.is_awaited || is_burst_over).then(|| began + pause)
     }
 }
 
@@ -78,10 +99,14 @@ impl Lag {
 mod tests {
     use super::*;
 
+    fn awaited(offset: u64) -> ReaderPosition {
+        ReaderPosition { offset: Some(Offset(offset)), is_awaited: true }
+    }
+
     /// A lag behind a reader at offset 0, with rounds of so many bytes done at 1, 2, and so on.
     fn lag(rounds: &[usize], now: Instant) -> Lag {
         let mut lag = Lag::default();
-        lag.reader_at(Some(Offset(0)));
+        lag.reader_at(awaited(0));
         for (before, bytes) in rounds.iter().enumerate() {
             lag.begin(*bytes, now);
             lag.finished(Some(Offset(before as u64 + 1)), *bytes);
@@ -95,9 +120,9 @@ mod tests {
         assert_eq!(lag(&[BYTES_MAX], now).holds_until(), None);
         let mut lag = lag(&[BYTES_MAX, 1], now);
         assert_eq!(lag.holds_until(), Some(now + PAUSE));
-        lag.reader_at(Some(Offset(0)));
+        lag.reader_at(awaited(0));
         assert_eq!(lag.holds_until(), Some(now + PAUSE));
-        lag.reader_at(Some(Offset(1)));
+        lag.reader_at(awaited(1));
         assert_eq!(lag.holds_until(), None);
     }
 
@@ -111,7 +136,7 @@ mod tests {
         assert_eq!(lag.holds_until(), Some(now + PAUSE));
         lag.finished(Some(Offset(1)), 1);
         lag.finished(Some(Offset(2)), BYTES_WITH_UNDER_WAY_MAX);
-        lag.reader_at(Some(Offset(2)));
+        lag.reader_at(awaited(2));
         assert_eq!(lag.holds_until(), None);
     }
 
@@ -119,7 +144,7 @@ mod tests {
     fn nothing_waits_where_nobody_asks_or_nobody_leads() {
         let now = Instant::now();
         let mut unasked = lag(&[BYTES_MAX, BYTES_MAX], now);
-        unasked.reader_at(None);
+        unasked.reader_at(ReaderPosition { is_awaited: false, ..awaited(0) });
         assert_eq!(unasked.holds_until(), None);
         let mut deposed = lag(&[BYTES_MAX, BYTES_MAX], now);
         deposed.begin(7, now);
@@ -132,9 +157,21 @@ mod tests {
         let mut lag = lag(&[BYTES_MAX; 3 * ROUNDS_MAX], Instant::now());
         assert_eq!(lag.rounds.len(), ROUNDS_MAX);
         let last = 3 * ROUNDS_MAX as u64;
-        lag.reader_at(Some(Offset(last - 1)));
+        lag.reader_at(awaited(last - 1));
         assert!(lag.holds_until().is_some());
-        lag.reader_at(Some(Offset(last)));
+        lag.reader_at(awaited(last));
         assert_eq!((lag.holds_until(), lag.bytes), (None, 0));
+    }
+
+    #[test]
+    fn an_import_waits_although_nobody_asks_and_the_longer_the_larger_its_rounds_are() {
+        let (mut lag, later) = (lag(&[BYTES_MAX; 9], Instant::now()), Instant::now() + 2 * BURST);
+        lag.reader_at(ReaderPosition { is_awaited: false, ..awaited(0) });
+        for (bytes, pause) in [(1, PAUSE), (128 << 10, Duration::from_secs(1)), (4 << 20, PAUSE_MAX)] {
+            lag.begin(bytes, later);
+            assert_eq!(lag.holds_until(), Some(later + pause));
+        }
+        lag.reader_at(ReaderPosition { is_awaited: false, ..awaited(9) });
+        assert_eq!(lag.holds_until(), None);
     }
 }

@@ -5,6 +5,7 @@
 //! - **Invariant**: the log is purged only up to what the state machine holds durably.
 //! - [`Replica::close`] ends a replica's tasks. A group that stops by itself stops the node.
 
+use super::lag::ReaderPosition;
 use super::leaderships::Leaderships;
 use super::read_barrier::{self, Caller, ReadError};
 use super::rebuild;
@@ -50,8 +51,8 @@ pub(crate) struct Inner {
     pub(super) proposals: mpsc::UnboundedSender<Proposal>,
     read_callers: mpsc::Sender<Caller>,
     durable_moved: Notify,
-    /// How far the log's reader on this node has read, if appends have to wait for it ([`super::lag`]).
-    pub(super) reader: watch::Sender<Option<Offset>>,
+    /// How far the log's reader on this node has read ([`super::lag`]).
+    pub(super) reader: watch::Sender<ReaderPosition>,
     /// The log should be purged up to here as soon as the state is durable, including entries that would otherwise be kept.
     needed_purge: Mutex<Option<Offset>>,
     is_closing: AtomicBool,
@@ -83,7 +84,7 @@ impl Replica {
             proposals,
             read_callers,
             durable_moved: Notify::new(),
-            reader: watch::channel(None).0,
+            reader: watch::Sender::default(),
             needed_purge: Mutex::default(),
             is_closing: AtomicBool::new(false),
             tasks: Mutex::default(),

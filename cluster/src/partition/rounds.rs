@@ -11,7 +11,7 @@
 //! worth a round of their own, and need not wait for others. All rounds wait while the log's reader on this node is too far behind
 //! ([`super::lag`]).
 
-use super::lag::Lag;
+use super::lag::{Lag, ReaderPosition};
 use crate::ids::Offset;
 use crate::raft::{Group, READ_BYTES_MAX, WriteError, Written};
 use bytes::Bytes;
@@ -128,7 +128,7 @@ impl Waiting {
 /// Runs rounds until the replica is closed.
 pub(super) async fn run(
     group: Arc<Group>,
-    reader: watch::Receiver<Option<Offset>>,
+    reader: watch::Receiver<ReaderPosition>,
     arrivals: mpsc::UnboundedReceiver<Proposal>,
 ) {
     run_rounds(arrivals, reader, |round| run_round(&group, round)).await;
@@ -136,7 +136,7 @@ pub(super) async fn run(
 
 async fn run_rounds<R: Future<Output = Round>>(
     mut arrivals: mpsc::UnboundedReceiver<Proposal>,
-    mut reader: watch::Receiver<Option<Offset>>,
+    mut reader: watch::Receiver<ReaderPosition>,
     run_round: impl Fn(Vec<Proposal>) -> R,
 ) {
     let mut waiting = Waiting::default();
@@ -268,7 +268,7 @@ mod tests {
         let (arrivals, taken) = mpsc::unbounded_channel();
         let rounds = std::cell::RefCell::new(Vec::new());
         let start = Instant::now();
-        let (_, reader) = watch::channel(None);
+        let (_, reader) = watch::channel(ReaderPosition::default());
         let turns = run_rounds(taken, reader, async |proposals| {
             let round = Round::begin(&proposals);
             rounds.borrow_mut().push((start.elapsed().as_millis(), proposals.len()));
@@ -300,7 +300,8 @@ mod tests {
         let (arrivals, taken) = mpsc::unbounded_channel();
         let begun = std::cell::RefCell::new(Vec::new());
         let start = Instant::now();
-        let (bound, reader) = watch::channel(Some(Offset(0)));
+        let awaited = |offset| ReaderPosition { offset: Some(Offset(offset)), is_awaited: true };
+        let (bound, reader) = watch::channel(awaited(0));
         let turns = run_rounds(taken, reader, async |proposals| {
             begun.borrow_mut().push(start.elapsed().as_millis());
             let last = Some(Offset(begun.borrow().len() as u64));
@@ -308,22 +309,22 @@ mod tests {
         });
         let writes = async {
             let mut callers = Vec::new();
-            for (at, read) in [(0, None), (1, None), (102, None), (110, Some(2)), (111, None)] {
+            for (at, read) in [(0, None), (1, None), (1502, None), (1510, Some(2)), (1511, None)] {
                 sleep_until(start + Duration::from_millis(at)).await;
                 let (mut one, caller) = waiting(&[ROUND_BYTES_MAX]);
                 callers.extend(caller);
                 arrivals.send(one.proposals.remove(0).unwrap()).unwrap();
                 if let Some(offset) = read {
-                    bound.send_replace(Some(Offset(offset)));
+                    bound.send_replace(awaited(offset));
                 }
             }
-            sleep_until(start + Duration::from_millis(120)).await;
-            bound.send_replace(None);
-            sleep_until(start + Duration::from_millis(121)).await;
+            sleep_until(start + Duration::from_millis(1520)).await;
+            bound.send_replace(ReaderPosition::default());
+            sleep_until(start + Duration::from_millis(1521)).await;
             drop(arrivals);
         };
         tokio::join!(turns, writes);
-        assert_eq!(*begun.borrow(), [0, 100, 110, 110, 120]);
+        assert_eq!(*begun.borrow(), [0, 1500, 1510, 1510, 1520]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Reading applied entries from the log.
 
+use super::lag::ReaderPosition;
 use super::replica::Replica;
 use crate::ids::Offset;
 use crate::log::Record;
@@ -25,9 +26,8 @@ impl Replica {
         records.into_iter().map(committed).collect()
     }
 
-    /// Makes clients' appends wait, at most 100 ms a round, while they are far ahead of the reader that follows the log by
-    /// [`Replica::tail`] on the leader. `reader`: how far it has read; with `None`, as at the beginning, appends do not wait.
-    pub fn bound_lag(&self, reader: Option<Offset>) {
+    /// Slows clients' appends down while they are far ahead of the reader that follows the log by [`Replica::tail`] on the leader.
+    pub fn bound_lag(&self, reader: ReaderPosition) {
         self.inner.reader.send_if_modified(|last| std::mem::replace(last, reader) != reader);
     }
 }

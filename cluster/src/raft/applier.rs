@@ -72,7 +72,7 @@ impl Applier {
     pub async fn close(&self) {
         let mut access = self.shared.access.lock().await;
         access.is_closed = true;
-        access.deferred.finish().await;
+        access.deferred.finish_now().await;
     }
 
     /// Waits until the machine may be changed; an error once it is closed.
@@ -128,7 +128,9 @@ impl Applier {
             // A new leader serves once this entry is applied, so a checkpoint that is half merged has to be finished first.
             Payload::Blank => Pace::InTurn,
         };
-        if pace != Pace::Quick {
+        if matches!(payload, Payload::Blank) {
+            access.deferred.finish_now().await;
+        } else if pace != Pace::Quick {
             access.deferred.finish().await;
         }
         let committed = Committed { position: at, payload };
@@ -247,7 +249,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             return Err(io::Error::other("a snapshot without bytes cannot be installed"));
         };
         let mut access = self.begin_change().await?;
-        access.deferred.finish().await;
+        access.deferred.finish_now().await;
         let members = Members::of_stored(&meta.last_membership);
         let at = meta.last_log_id.as_ref().map(position);
         let durable = Durable { position: at, membership: Some(members.encode()) };

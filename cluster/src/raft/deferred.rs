@@ -6,13 +6,15 @@ use bytes::Bytes;
 use std::io;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A piece is spread over a third of the time since the piece before it began. So it is done long before the next one, and where
 /// entries that defer work follow each other closely, none is held up for long.
 const SPREAD_DIVISOR: u32 = 3;
 /// The longest time that a piece is spread over.
 const SPREAD_MAX: Duration = Duration::from_secs(1);
+/// How often a piece that may not begin yet is asked again.
+const READY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The deferred work of a group's entries.
 #[derive(Default)]
@@ -25,6 +27,8 @@ pub struct Deferred {
 struct Running {
     /// The piece may pause between its steps as long as this is there.
     may_pause: Option<oneshot::Sender<()>>,
+    /// The piece may wait until it is ready as long as this is there.
+    may_wait: Option<oneshot::Sender<()>>,
     /// Closes when the piece is done.
     done: oneshot::Receiver<()>,
 }
@@ -35,6 +39,8 @@ pub struct DeferredRun {
     spread: Duration,
     /// Closes when something waits for the piece.
     is_awaited: oneshot::Receiver<()>,
+    /// Closes when it has to begin, ready or not.
+    is_urgent: oneshot::Receiver<()>,
     _done: oneshot::Sender<()>,
 }
 
@@ -49,6 +55,14 @@ impl Deferred {
         }
     }
 
+    /// Like [`Deferred::finish`], and work that is not ready begins all the same.
+    pub async fn finish_now(&mut self) {
+        if let Some(running) = &mut self.running {
+            running.may_wait = None;
+        }
+        self.finish().await;
+    }
+
     /// Begins the next piece; [`Deferred::finish`] was called before, because there is one at a time.
     pub fn begin(&mut self) -> DeferredRun {
         assert!(self.running.is_none(), "deferred work begins before the last one was waited for");
@@ -56,9 +70,10 @@ impl Deferred {
         let before = self.begun.replace(now);
         let spread = before.map_or(Duration::ZERO, |before| ((now - before) / SPREAD_DIVISOR).min(SPREAD_MAX));
         let (may_pause, is_awaited) = oneshot::channel();
+        let (may_wait, is_urgent) = oneshot::channel();
         let (is_done, done) = oneshot::channel();
-        self.running = Some(Running { may_pause: Some(may_pause), done });
-        DeferredRun { spread, is_awaited, _done: is_done }
+        self.running = Some(Running { may_pause: Some(may_pause), may_wait: Some(may_wait), done });
+        DeferredRun { spread, is_awaited, is_urgent, _done: is_done }
     }
 }
 
@@ -66,6 +81,7 @@ impl DeferredRun {
     /// Does all steps of `work`, with pauses until something waits for it, and returns its answer.
     pub async fn run(&mut self, tasks: &Tasks, mut work: Box<dyn DeferredWork>) -> io::Result<Bytes> {
         let (begun, total) = (Instant::now(), work.remaining().max(1));
+        while !work.is_ready() && timeout(READY_INTERVAL, &mut self.is_urgent).await.is_err() {}
         let mut may_pause = !self.spread.is_zero();
         loop {
             let stepped;

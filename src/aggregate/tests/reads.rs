@@ -43,16 +43,16 @@ async fn the_log_keeps_near_to_what_is_folded_while_somebody_asks() {
     let world = world().await;
     let first = world.script.append_events("a", &[5]);
     world.script.consumed_through(first).await;
-    assert_eq!(*world.script.lag_bound.borrow(), None, "nobody asks");
+    assert!(!world.script.lag_bound.borrow().is_awaited, "nobody asks");
     world.open_sum("a", first).await.unwrap();
-    assert!(*world.script.lag_bound.borrow() >= Some(first));
+    assert!(world.script.lag_bound.borrow().is_awaited && world.script.lag_bound.borrow().offset >= Some(first));
     let last = world.script.append_events("a", &[5]);
     world.open_sum("a", last).await.unwrap();
-    assert!(*world.script.lag_bound.borrow() >= Some(last));
+    assert!(world.script.lag_bound.borrow().is_awaited && world.script.lag_bound.borrow().offset >= Some(last));
     tokio::time::sleep(Duration::from_secs(11)).await;
     world.script.append_events("a", &[5]);
     let mut bound = world.script.lag_bound.subscribe();
-    bound.wait_for(Option::is_none).await.unwrap();
+    bound.wait_for(|reader| !reader.is_awaited).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

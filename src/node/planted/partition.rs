@@ -2,11 +2,11 @@
 
 use super::chosen::has;
 use crate::aggregate::{Partition, ProposeError};
-use crate::domain::Acceptance;
+use crate::domain::{Acceptance, AppId, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{Committed, Offset, Term};
+use cluster::{Committed, Offset, ReaderPosition, Term};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -37,7 +37,7 @@ impl Partition for Wrong {
         self.0.propose(term, entry, deadline).await
     }
 
-    fn bound_lag(&self, folded: Option<Offset>) {
+    fn bound_lag(&self, folded: ReaderPosition) {
         self.0.bound_lag(folded);
     }
 
@@ -51,6 +51,10 @@ impl Partition for Wrong {
 
     fn consumed(&self) -> Consumed {
         self.0.consumed()
+    }
+
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>> {
+        self.0.stored_hours_near(app, hour)
     }
 
     fn acceptance(&self, offset: Offset) -> Option<Acceptance> {

@@ -1,5 +1,6 @@
 //! Tests of the module as a whole.
 
+mod blocks;
 mod crashes;
 pub(super) mod disk;
 mod reads;

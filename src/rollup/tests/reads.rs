@@ -1,7 +1,7 @@
 //! Reads and snapshots while write-outs move rows from memory to the store under them.
 
 use super::disk::{Crash, MemoryDisk};
-use super::world::{Log, Replica, SKETCH, app, environment, events, journal, open_state};
+use super::world::{CACHE_BYTES, Log, Replica, SKETCH, app, environment, events, journal, open_state};
 use crate::domain::{Hour, Rollup};
 use crate::format::{Entry, StoredAt, StoredSummary, codec};
 use crate::rollup::PartitionState;
@@ -304,7 +304,7 @@ async fn sled_serves_reads_and_snapshots_while_it_is_written() {
     let open = || {
         let mut environment = environment(&disk);
         environment.tasks = cluster::environment::Tasks::new(Arc::new(cluster::environment::ThreadPool::default()));
-        let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1).unwrap());
+        let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1, CACHE_BYTES).unwrap());
         let (limits, sketch) = (Limits::default(), SKETCH.clone());
         let state = PartitionState::open(super::world::PARTITION, rows.clone(), environment, sketch, limits);
         (state.unwrap(), rows)

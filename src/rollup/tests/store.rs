@@ -1,7 +1,9 @@
 //! The store of a node: opening, damage, automatic write-outs, removal.
 
 use super::disk::{Crash, MemoryDisk};
-use super::world::{Event, Log, PARTITION, Replica, SKETCH, app, environment, events, journal, open_state};
+use super::world::{
+    CACHE_BYTES, Event, Log, PARTITION, Replica, SKETCH, app, environment, events, journal, open_state,
+};
 use crate::domain::Hour;
 use crate::format::codec;
 use crate::metrics::Metrics;
@@ -13,7 +15,7 @@ use crate::rollup::rows::{Row, RowBatch, RowStore, Visit};
 use crate::rollup::sled_rows::SledRows;
 use crate::rollup::{Engine, Error, PartitionState, Policy, Store};
 use cluster::environment::{Disk, Environment, SystemDisk};
-use cluster::{Pace, PartitionId, StateMachine};
+use cluster::{Begun, Pace, PartitionId, StateMachine};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -81,6 +83,23 @@ async fn many_dirty_rows_are_written_at_once_and_a_full_disk_is_waited_for() {
     disk.set_full(false);
     durable.changed().await.unwrap();
     assert_eq!(replica.state.durable().position.map(|at| at.offset), replica.state.consumed().through);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_checkpoint_waits_while_memory_is_full_of_earlier_ones_but_not_for_a_full_disk() {
+    for is_full in [false, true] {
+        let disk = MemoryDisk::default();
+        let (store, _) = open(&disk, Policy { row_bytes_max: 100, ..Policy::default() }).await;
+        let (replica, mut log) = (replica_of(&store, &disk, 1).await, Log::default());
+        disk.set_full(is_full);
+        count_one(&mut log, &replica);
+        log.push_checkpoint(&log.fold(&replica, Some(0), 1, &BTreeSet::new()));
+        let Ok(Begun::Deferred(next)) = replica.state.begin(log.entries[2].clone()) else { panic!("it is skipped") };
+        assert!(!next.is_ready());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        assert!(next.is_ready());
+        assert_eq!(replica.state.durable().position.is_none(), is_full);
+    }
 }
 
 #[tokio::test]
@@ -288,7 +307,8 @@ async fn sled_is_moved_aside_when_it_was_damaged_or_does_not_open() {
     let mut environment = environment(&MemoryDisk::default());
     environment.disk = Arc::new(SystemDisk::new(directory.path()).unwrap());
     let open = async || {
-        let (engine, metrics) = (Engine::Sled { data_directory: directory.path().to_owned() }, Metrics::new());
+        let (engine, metrics) =
+            (Engine::Sled { data_directory: directory.path().to_owned(), cache_bytes: CACHE_BYTES }, Metrics::new());
         let store =
             Store::open(&environment, engine, SKETCH.clone(), Policy::default(), metrics.store.clone()).await.unwrap();
         (store, metrics.store.rebuilds.get())
@@ -422,7 +442,7 @@ async fn a_flipped_bit_in_the_files_of_sled_is_found_out() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("rollups");
     let open = || {
-        let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1).unwrap());
+        let rows: Arc<dyn RowStore> = Arc::new(SledRows::open(&path, 1, CACHE_BYTES).unwrap());
         let environment = environment(&MemoryDisk::default());
         (PartitionState::open(PARTITION, rows.clone(), environment, SKETCH.clone(), Limits::default()), rows)
     };

@@ -20,6 +20,8 @@ use std::time::Duration;
 
 pub const PARTITION: PartitionId = PartitionId(3);
 
+pub const CACHE_BYTES: u64 = 32 << 20;
+
 /// Shared, because building one takes milliseconds.
 pub static SKETCH: LazyLock<SketchConfig> = LazyLock::new(SketchConfig::default);
 

@@ -1,0 +1,38 @@
+//! How fast an aggregator folds while entries wait for it, and so how long a read would have to wait. Pure.
+
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Folding stops at each checkpoint, so less time than this says nothing about its pace.
+const OBSERVED_MIN: Duration = Duration::from_secs(2);
+/// The pace is that of the last one to two spans of this length.
+const SPAN: Duration = Duration::from_secs(10);
+
+/// How many entries were folded at a moment.
+type Mark = (Instant, u64);
+
+/// The pace of one aggregator.
+#[derive(Debug, Default)]
+pub struct Pace {
+    /// The beginnings of the last two spans, the older first. `None` while no entry waits.
+    marks: Option<[Mark; 2]>,
+}
+
+impl Pace {
+    /// Notes how many entries of the log are folded, and whether further ones wait.
+    pub fn note(&mut self, folded: u64, is_behind: bool, now: Instant) {
+        self.marks = match self.marks {
+            _ if !is_behind => None,
+            None => Some([(now, folded); 2]),
+            Some([_, newer]) if now - newer.0 >= SPAN => Some([newer, (now, folded)]),
+            marks => marks,
+        };
+    }
+
+    /// How long it would take to come from `folded` entries to `wanted`; `None` if that is not known.
+    pub fn time_for(&self, folded: u64, wanted: u64, now: Instant) -> Option<Duration> {
+        let [(since, before), _] = self.marks.filter(|[(since, _), _]| now - *since >= OBSERVED_MIN)?;
+        let times = wanted.saturating_sub(folded) as f64 / folded.checked_sub(before).filter(|done| *done > 0)? as f64;
+        Some((now - since).mul_f64(times))
+    }
+}

@@ -1,0 +1,87 @@
+//! Imports of history: which of their events are late, and what reads get meanwhile.
+
+use super::*;
+
+const NOW: u32 = 1000;
+
+/// Appends a request with `each` events in each of these hours, `after_s` seconds into the running hour.
+fn append(world: &World, hours: impl IntoIterator<Item = u32>, each: u32, after_s: u64) -> Offset {
+    let (mut batch, mut events) = (BatchBuilder::default(), 0);
+    for hour in hours {
+        (0..each).for_each(|_| batch.add("a", Hour(hour).start(), ResponseTime(1)));
+        events += each;
+    }
+    let parts = vec![Part { identity: None, events, batch: batch.finish() }];
+    let stamp_ms = Hour(NOW).start().0 + after_s * 1000;
+    world.script.append(EventsEntry { edge: 1, edge_sequence: 0, stamp_ms, parts }.encode())
+}
+
+/// The hours that have late events, and how many, once `last` is stored.
+async fn late(world: &World, last: Offset) -> Vec<(u32, u64)> {
+    world.script.consumed_through(last).await;
+    let state = lock(&world.script.state);
+    state.rollups.iter().map(|((_, hour), rollup)| (hour.0, rollup.late())).filter(|(_, late)| *late > 0).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn history_beside_live_events_is_late_only_in_hours_that_had_events() {
+    let world = world().await;
+    world.script.consumed_through(append(&world, [300], 1, 0)).await;
+    append(&world, [600, NOW], 1, 0);
+    assert_eq!(late(&world, append(&world, 100..=700, 2, 1)).await, [(300, 2), (600, 2)], "one stored, one open");
+    append(&world, 700..990, 2, 2);
+    assert_eq!(late(&world, append(&world, 990..NOW, 10, 3)).await, [(300, 2), (600, 2)], "it goes on to the present");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_comes_beside_or_after_an_import_is_late() {
+    let world = world().await;
+    append(&world, [NOW], 1, 0);
+    append(&world, [NOW - 5], 100, 0);
+    append(&world, 100..200, 1, 1);
+    append(&world, [150], 1, 2);
+    let last = append(&world, [160], 100, 62);
+    assert_eq!(late(&world, last).await, [(150, 1), (160, 100), (NOW - 5, 100)]);
+}
+
+/// A world whose tables are full after some twenty requests of one event, and whose checkpoints take ten seconds.
+async fn slow_world() -> World {
+    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));
+    let world = world_with(Settings { checkpoint_bytes: 100, ..settings }).await;
+    world.script.consumed_through(world.script.append_events("a", &[1])).await;
+    world.script.merging_s.store(10, Relaxed);
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_wait_for_no_slow_checkpoint_because_the_log_does() {
+    let world = slow_world().await;
+    let mut reader = world.script.lag_bound.subscribe();
+    for _ in 0..200 {
+        let (last, asked) = (world.script.append_events("a", &[1]), Instant::now());
+        world.open_windows("a", last).await.unwrap();
+        assert_eq!(asked.elapsed(), Duration::ZERO);
+        // As the log does, which lets a few entries pass.
+        reader.wait_for(|reader| reader.offset.is_some_and(|read| read.0 + 3 >= last.0)).await.unwrap();
+    }
+    assert!(world.metrics.checkpoints.get() > 5);
+    assert_eq!(
+        (world.metrics.folded.get(), world.metrics.checkpoints_failed.get()),
+        (201, 0),
+        "nothing is folded twice"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_would_wait_too_long_is_refused_at_once() {
+    let world = slow_world().await;
+    let offsets: Vec<_> = (0..1000).map(|_| world.script.append_events("a", &[1])).collect();
+    world.script.consumed_through(offsets[100]).await;
+    let asked = Instant::now();
+    let refusal = world.open_windows("a", offsets[999]).await.unwrap_err();
+    let ReadError::Behind(expected) = refusal else { panic!("{refusal}") };
+    assert_eq!(asked.elapsed(), Duration::ZERO);
+    world.script.consumed_through(offsets[999]).await;
+    assert!((expected / 3..expected * 3).contains(&asked.elapsed()), "{expected:?}, {:?}", asked.elapsed());
+    world.open_windows("a", offsets[999]).await.unwrap();
+}
