@@ -67,9 +67,9 @@ struct Problem {
 /// Methods that change something. Both may be repeated without harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
-    /// Makes it so.
+    /// `PUT`: sets the state that the path names.
     Put,
-    /// Undoes it.
+    /// `DELETE`: removes what the path names.
     Delete,
 }
 

@@ -53,7 +53,7 @@ async fn greet(node: &Arc<Node>, missing: &mut BTreeSet<NodeId>) {
         let (kind, group, header) = (message::REPORT, GroupId::METADATA, steward::encode_report(node));
         let request = Request { kind, group, header, body: Vec::new() };
         let has_answered = node.transport().call(*id, Lane::Control, request, deadline).await.is_ok();
-        // Nodes of commit `277509c` answer, and refuse nobody.
+        // A node that speaks only version 1 of the handshake checks no lives, so its answer proves nothing.
         (has_answered && node.lives.knows_lives(*id)).then_some(*id)
     });
     for answered in join_all(answers).await.into_iter().flatten() {
@@ -81,7 +81,7 @@ pub async fn hear_from_all(node: &Arc<Node>, mut missing: BTreeSet<NodeId>) {
     }
 }
 
-/// Has the metadata group note this node's name and addresses whenever it has others: the node has moved, or a copy of it has announced
+/// Updates this node's name and addresses in the metadata whenever they are wrong there: the node has moved, or a copy of it has announced
 /// itself elsewhere.
 pub async fn announce(node: Arc<Node>) {
     let mut states = node.machine.watch();

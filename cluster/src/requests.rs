@@ -45,7 +45,7 @@ impl RequestHandler {
         RequestHandler { node: OnceLock::new(), machine: OnceLock::new(), life, log, lives, doubled: Mutex::default() }
     }
 
-    /// Whether another process has run as this node for so long that this one has to go.
+    /// Records a refusal, and returns whether this process must stop: its data is stale, or it was refused as a duplicate for too long.
     fn has_to_go(&self, why: NotThisLife) -> bool {
         let now = Instant::now();
         let mut doubled = lock(&self.doubled);
@@ -128,7 +128,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
         (message::REPORT, Peer::Node(from)) => {
             if let Ok((report, log, address)) = steward::decode_report(&request.header) {
                 node.lives.note_log(from, log);
-                // It has proven its life, which one that announces itself has not.
+                // This address can be trusted: the sender's life was checked in the handshake, unlike that of an `Ask::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
                 }

@@ -35,8 +35,7 @@ const SAME_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between log lines of a node that waits.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Time between writes of what was seen of other nodes. A node that comes back with a directory that is older by less may be taken for
-/// what it was.
+/// Time between writes of the file `lives`. A copy of another node that is stale by less than this may go unnoticed.
 const LIVES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Wait before a file is written again for which there was no room.
@@ -88,7 +87,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     if config.is_restored {
         lives.forget();
     }
-    // So every backup has this file, and shows by it that it is a copy.
+    // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
     match lives.write(&environment, true).await {
         Err(error) if is_exhausted(&error) => {}
         written => written.map_err(disk("writing which lives of other nodes were seen"))?,
@@ -98,6 +97,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let node = assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
     node.spawn("lives", remember_lives(node.clone()));
     node.spawn("find others", announce::find_others(node.clone()));
+    // Before any Raft group opens, the others get the chance to refuse this node as stale or as a duplicate.
     let missing = announce::greet_others(&node).await;
     if life.is_copy {
         let heard = async {
@@ -105,7 +105,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
                 announce::hear_from_all(&node, missing).await;
             }
             match life.trust(&environment).await {
-                // Then the next start hears from all again.
+                // The directory stays marked as a copy, so the next start waits for all nodes again.
                 Err(error) if is_exhausted(&error) => Ok(()),
                 trusted => trusted.map_err(disk("writing which life this is")),
             }

@@ -40,7 +40,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Wait before a command is proposed again.
 const PROPOSAL_RETRY: Duration = Duration::from_millis(500);
 
-/// How long news of a leadership wait for more: after an election one node may lead many partitions.
+/// How long a report of a leadership change is delayed to batch further ones: after an election one node may lead many partitions.
 const NEWS_WAIT: Duration = Duration::from_millis(20);
 
 /// Rounds between handovers, so that the last ones are in the reports.
@@ -90,7 +90,7 @@ pub fn encode_report(node: &Node) -> Bytes {
     envelope::encode(&(node.report(), node.context.log.synced(), &node.address.cluster))
 }
 
-/// What [`encode_report`] has encoded. Commit `277509c` reports only the first part, and reads only that.
+/// Decodes what [`encode_report`] has encoded. Older builds send and read only the [`Report`].
 pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String)> {
     envelope::decode(header).or_else(|_| envelope::decode(header).map(|report| (report, 0, String::new())))
 }
@@ -219,13 +219,13 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence) -> bool {
     has_successor && next_standing(&node.state(), &silent, is_there).is_some()
 }
 
-/// Whether a node is about to get its first replicas: then it had better get those of a silent node.
+/// Whether a node is about to get its first replicas. It should then take over those of a silent node first.
 fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> bool {
     let is_idle = |taker: &NodeId| is_there(*taker) && !state.placement.values().any(|holders| holders.contains(taker));
     state.takers().iter().any(is_idle) && next_placement(state).is_some_and(|placement| placement != state.placement)
 }
 
-/// The placement that the nodes of now should have; `None` before there is a cluster.
+/// The target placement for the current nodes; `None` before there is a cluster.
 fn next_placement(state: &State) -> Option<placement::Placement> {
     let takers = state.takers();
     let cluster = state.cluster.as_ref().filter(|_| !takers.is_empty())?;

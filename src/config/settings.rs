@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The settings of one node. [`SETTINGS`] says what each means.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
-    /// Said for one start, and no setting: the data directory was restored, and is the newest that there is.
+    /// Not a setting, but `--restored` of one start: the data directory was restored, and is the newest that there is.
     pub is_restored: bool,
     /// No setting either: how many files and connections the process may have open.
     pub open_files_max: usize,

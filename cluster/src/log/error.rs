@@ -26,7 +26,7 @@ pub enum Error {
     Damaged {
         /// The segment file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte offset in that file.
         position: u64,
         /// What is wrong there.
         reason: String,

@@ -284,8 +284,8 @@ impl State {
         self.queue.drain(..).collect()
     }
 
-    /// Notes that everything up to an LSN is synced; `changed`: the last LSN of a record in it that is no mark. Returns whether a segment can
-    /// be released now.
+    /// Notes that everything up to an LSN is synced. `changed` is the LSN of the last of these records that is not a mark. Returns whether
+    /// a segment can be released now.
     pub fn note_synced(&mut self, lsn: u64, changed: Option<u64>, payload_bytes: usize) -> bool {
         assert!(lsn > self.synced_lsn, "synced through {} and then {lsn}", self.synced_lsn);
         self.synced_lsn = lsn;

@@ -133,7 +133,7 @@ fn write_blocking(disk: &dyn Disk, kind: Kind, content: impl FnOnce(&Path) -> io
         disk.create_directory(directory)?;
         disk.sync_directory(Path::new(""))?;
     }
-    // A task that was aborted goes on writing, and the next write uses the same name.
+    // One write at a time: the blocking write of an aborted task goes on, and the next one uses the same temporary file.
     static WRITING: Mutex<()> = Mutex::new(());
     let _writing = lock(&WRITING);
     let temporary = path.with_extension("new");

@@ -1,4 +1,4 @@
-//! Which life of a node this process is: the file `life`, written at each start before the node talks to others.
+//! A node's incarnation, called its *life*: the file `life`, written at each start before the node talks to others.
 //!
 //! Each start makes the next life, with a key of its own. So the others notice if two processes run as one node, or if a node comes back
 //! with an older directory ([`super::lives`]). The file also tells a directory from its copy.
@@ -25,9 +25,9 @@ struct Stored {
 pub struct Begun {
     number: u64,
     key: u64,
-    /// Whether the directory is a copy, and may be older than the node was.
+    /// Whether the directory is a copy, which may lack the node's latest votes and entries.
     pub is_copy: bool,
-    /// Whether it is in the file, and may be told.
+    /// Whether this life is durable. Only then may it be sent to other nodes.
     is_written: bool,
 }
 
@@ -50,8 +50,8 @@ impl Begun {
 
 /// Begins the next life, durably. `is_copy`: whether another file has shown that the directory is a copy.
 ///
-/// On a full disk the node says nothing of lives until it is started again, and is taken as those of commit `277509c` are: to wait for room
-/// would be worse, because without its start the node cannot make any.
+/// On a full disk the node runs without a life until its next start: it speaks version 1 of the handshake, which checks none. It must not
+/// wait for space, because only a running node can free any.
 pub async fn begin(environment: &Environment, is_copy: bool) -> io::Result<Begun> {
     let last = file::read_original::<Stored>(environment, KIND).await.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => {

@@ -1,13 +1,12 @@
-//! The newest life that this node has seen of each other one, in memory and in the file `lives`.
+//! Fences stale and duplicate nodes: keeps the newest life (incarnation) seen of each other node, in memory and in the file `lives`.
 //!
-//! A node may vote and ack only once for each entry, so it must not run twice, nor come back with a directory that has forgotten what it
-//! promised. Each node says at every connection which life it is in, and how far its log went when that began. Another life than the known
-//! one is taken only if
+//! Raft relies on nodes that remember their votes and acked entries, so a node must not run twice, nor come back with an older directory.
+//! In every handshake a node sends its life, and how far its log is durable now. A life other than the known one is accepted only if
 //!
 //! - it is later, and its log goes at least as far as was ever seen: otherwise the directory is an older one;
 //! - the known life is over: its connections are closed, or silent.
 //!
-//! The known one itself may come back with a shorter log: from a snapshot of a machine with its memory. It is an older one then, too.
+//! The known life, too, is refused if it comes back with a shorter log, as after restoring a snapshot of a machine with its memory.
 
 use super::file::{self, Kind};
 use crate::environment::{Environment, lock};
@@ -73,12 +72,12 @@ impl Lives {
         self.is_copy
     }
 
-    /// Forgets all lives: directories that were restored together may be of slightly different times, and know too much of each other.
+    /// Forgets all lives. Backups that are restored together may be of slightly different times, and the newer would refuse the older.
     pub fn forget(&self) {
         lock(&self.known).clear();
     }
 
-    /// Writes the file if there is news, or if the node ends.
+    /// Writes the file if its content has changed. `is_last` forces the write, which a node does when it starts and when it stops.
     pub async fn write(&self, environment: &Environment, is_last: bool) -> io::Result<()> {
         let news: Stored = lock(&self.known).iter().map(|(node, known)| (*node, known.life, known.log)).collect();
         if is_last || news != *lock(&self.stored) {
@@ -88,8 +87,8 @@ impl Lives {
         Ok(())
     }
 
-    /// A node says that it is in this life; `silent_for`: how long nothing has come from that node. `is_in_order`: whether it says so where
-    /// it also reports how far its log goes, so that what it says now is newer than all its reports.
+    /// Accepts or refuses the life in a node's handshake. `silent_for`: how long nothing has come from that node. `is_in_order`: whether
+    /// the handshake came on the same lane as the node's reports, so that no report can have overtaken it.
     pub fn meet(
         &self,
         node: NodeId,

@@ -12,8 +12,8 @@ pub struct Readiness {
 }
 
 impl Readiness {
-    /// Notes who keeps up now: partitions, the terms of their leaders, and nodes. Time before a change of leader does not count: a leader that has just begun does not know yet who
-    /// is gone.
+    /// Records which voters are caught up now, as (partition, its leader's term, voter). Time before a change of leader does not count,
+    /// because a new leader does not know yet which voters are down.
     pub fn update(&mut self, now: Instant, ready: impl Iterator<Item = (PartitionId, Term, NodeId)>) {
         let before = std::mem::take(&mut self.since);
         for (partition, term, node) in ready {

@@ -296,8 +296,8 @@ impl Group {
         Ok(())
     }
 
-    /// As the leader, asks `to` to take over at once. The view shows whether it has. An error if `to` does not answer: from then on this
-    /// leader would write nothing until the others elect one.
+    /// As the leader, asks `to` to take over at once. The view shows whether it has. Fails without a transfer if `to` does not answer,
+    /// because after a transfer has begun this leader takes no writes until another one is elected.
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node does not lead yet"))?;
         let follows = timeout(CONFIRM_TIMEOUT, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);

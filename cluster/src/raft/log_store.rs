@@ -103,8 +103,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let records = self.log.read(Offset(start)..Offset(end), READ_BYTES_MAX).await?;
-        // A purge may have come between. Entries from further on would end the follower that gets them; for none at all, openraft asks
-        // again, until the follower gets a snapshot.
+        // The first entries may have been purged meanwhile. Later ones would leave a gap, which stops the follower. So none are returned:
+        // openraft then asks again, until the follower gets a snapshot.
         let is_purged = records.first().is_some_and(|first| first.position.offset != Offset(start));
         let records = if is_purged { Vec::new() } else { records };
         let mut entries = Vec::with_capacity(records.len());

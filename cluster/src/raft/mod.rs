@@ -1,5 +1,5 @@
 //! Consensus, by openraft. Only this folder uses it directly. It is pinned to 0.10.0-alpha.37: its interface changes between alphas, and
-//! the stable 0.10.2 asks for a version of `openraft-rt` that is not to be had.
+//! the stable 0.10.2 asks for a version of `openraft-rt` that is not available.
 //!
 //! What safety rests on, and where it is ensured:
 //!
@@ -19,7 +19,7 @@
 //! - It stops a group for good when an append fails: entries get room in the log before they are handed to it ([`server`]).
 //! - It can miss that a snapshot was triggered while it was looking at an earlier one: [`Group::purge`] triggers it again.
 //! - It publishes a new role before the metrics that have it: [`group::Changes`] waits for both.
-//! - Its clock goes on while the disk hangs, until its queues are full, which nothing ends: [`pulse`] stops the clock.
+//! - It keeps ticking while the disk hangs, until its queue is full and it deadlocks: [`pulse`] suspends the ticks.
 //! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
 //! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
 //! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].

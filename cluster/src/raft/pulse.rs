@@ -1,4 +1,4 @@
-//! Stops the clock of a group that is blocked.
+//! A watchdog that suspends the Raft ticks of a blocked group.
 //!
 //! While a disk hangs, openraft's main task waits for it, and takes no notifications. Its ticks go on, 25 a second. After 44 minutes they
 //! have filled the queue that the same task has to write to when the disk goes on: the group would be stuck for good.
@@ -7,13 +7,13 @@ use super::applier::Raft;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Time between two questions to a group that answers.
+/// Time between two probes of a responsive group.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// After so long without an answer the group's ticks stop. Far longer than an election, so that one that is only slow keeps them.
 const BLOCKED_AFTER: Duration = Duration::from_secs(30);
 
-/// Asks the group again and again for an answer, and stops its ticks while there is none; ends with the group.
+/// Probes the group periodically, and suspends its ticks while a probe is overdue. Ends with the group.
 pub async fn watch(raft: Raft) {
     #[cfg(debug_assertions)]
     if super::planted::has("ticks-go-on") {

@@ -20,7 +20,7 @@ pub trait Handler: Send + Sync + 'static {
     /// answer at once, queue, or spawn a task. Answers may be given in any order.
     fn accept(&self, from: Peer, request: Request, reply: Reply);
 
-    /// The life that this node tells the others; `None`: none.
+    /// The life that this node sends in handshakes. With `None`, no lives are exchanged.
     fn life(&self) -> Option<Life> {
         None
     }
@@ -37,7 +37,7 @@ pub trait Handler: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Called when another node does not talk to this one in this life.
+    /// Called when another node refuses this node's life.
     fn not_met(&self, _by: NodeId, _why: NotThisLife) {}
 
     /// Called when a node of another cluster took this one for a node of its own, and was refused.

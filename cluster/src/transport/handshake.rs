@@ -85,7 +85,7 @@ pub(super) enum Verdict {
     TooManyConnections,
 }
 
-/// A node's life, and whether the other node may talk to it in its own.
+/// The handshake frame with the sender's life, and its verdict on the receiver's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LifeSaid {
     pub life: Life,

@@ -19,7 +19,7 @@ pub struct Identity {
     pub node: NodeId,
 }
 
-/// One life of a node: from a start of its process to the end of it.
+/// One incarnation of a node: from the start of its process to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Life {
     /// How many lives there were in this directory, this one included.
@@ -30,7 +30,7 @@ pub struct Life {
     pub log: u64,
 }
 
-/// Why a node does not talk to another one in this life.
+/// Why a node refuses another node's life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NotThisLife {
     /// An earlier life is not over yet, as far as is known. That may end.

@@ -3,7 +3,7 @@
 use super::volume::{FileId, Volume};
 use std::collections::BTreeMap;
 
-/// The births of all files. A file that is created keeps its own; one that is copied over another has that one's.
+/// The creation times of all files. A file that is overwritten by a copy keeps its creation time.
 #[derive(Debug, Default)]
 pub(super) struct Births {
     /// How often a copy was put in the place of all files.
