@@ -40,6 +40,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("lost-acks", "poison-entry", "conserved"),
     ("never-purges", "follower-away", "bounded"),
     ("waits-for-silent", "leader-lost", "writes-go-on"),
+    ("hands-over-blindly", "leader-lost", "writes-go-on"),
     ("takes-old-copies", "old-copy", "stays-up"),
     ("forgets-addresses", "all-moved", "serves-again"),
     ("ticks-go-on", "disk-hangs", "serves-again"),

@@ -30,6 +30,7 @@ const WALLS: &[(&str, &[&str])] = &[
 
 /// The modules of `cluster`, from the bottom up: each imports only from those before it.
 const CLUSTER_MODULES: &[&str] = &[
+    "planted",
     "ids",
     "environment",
     "state_machine",
@@ -50,6 +51,7 @@ const CLUSTER_MODULES: &[&str] = &[
     "space",
     "announce",
     "requests",
+    "rejoin",
     "start",
     "cluster",
 ];

@@ -23,6 +23,8 @@ pub struct Config {
     pub join: Vec<String>,
     /// Whether a copied data directory is trusted even if not all other nodes can say that the node has not run since. Default: no.
     pub is_restored: bool,
+    /// How long a restarted node waits until all members have said that its directory is the newest. Default: not at all.
+    pub wait_for_all: Duration,
     /// Partitions of a new cluster, 1 to 1024; fixed at creation. Default 3: each is a Raft group with a cost of its own, and with
     /// one for each node of the usual cluster all nodes can lead.
     pub partitions: u16,
@@ -92,6 +94,7 @@ impl Default for Config {
             cluster_address: "127.0.0.1:3601".to_owned(),
             join: Vec::new(),
             is_restored: false,
+            wait_for_all: Duration::ZERO,
             partitions: 3,
             replication_factor: 3,
             settings: Bytes::new(),

@@ -120,6 +120,9 @@ pub enum Error {
     /// The node had to stop while it started.
     #[error("the node stopped while it started: {0}")]
     Stopped(String),
+    /// Another node knows a newer state of this directory, or another process that runs as this node.
+    #[error("{0}")]
+    Stale(String),
 }
 
 impl Error {

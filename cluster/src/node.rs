@@ -180,6 +180,12 @@ impl Node {
         self.context.is_alive(node)
     }
 
+    /// All nodes, those that have left among them, and where each was last heard of.
+    pub fn known_nodes(&self) -> Vec<(NodeId, Standing, String)> {
+        let state = self.state();
+        state.nodes.keys().map(|id| (*id, state.standing(*id), self.machine.address(*id).unwrap_or_default())).collect()
+    }
+
     /// Whether a node has answered this one lately. One that is alive may still not be reached.
     pub fn is_reached(&self, node: NodeId) -> bool {
         let answered = || self.transport().last_answered(node);

@@ -5,15 +5,15 @@ use crate::environment::lock;
 use crate::ids::{GroupId, NodeId};
 use crate::log::Log;
 use crate::membership::join::{Answer, Ask};
-use crate::membership::life::Begun;
-use crate::membership::lives::Lives;
+use crate::membership::lives::{Lives, SILENCE_MAX};
 use crate::membership::machine::{self, Machine};
 use crate::message;
 use crate::node::{Node, Obstacle};
 use crate::partition::Donors;
 use crate::status::Report;
 use crate::steward;
-use crate::transport::{Directory, Handler, Lane, Life, LifeWatch, NotThisLife, Peer, Reply, Request};
+use crate::transport::{Directory, Handler, Lane, Life, LifeRefusal, LifeWatch, Peer, Reply, Request};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,30 +28,51 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 pub struct RequestHandler {
     node: OnceLock<Weak<Node>>,
     machine: OnceLock<Weak<Machine>>,
-    life: Begun,
+    /// Until it has begun, this node talks to strangers only.
+    life: OnceLock<Life>,
+    /// The nodes that wanted a connection before that.
+    callers: Mutex<BTreeSet<NodeId>>,
     log: Log,
     lives: Arc<Lives>,
     /// Since when other nodes have said that this one also runs elsewhere, and when last.
-    doubled: Mutex<Option<(Instant, Instant)>>,
+    refused_as_duplicate: Mutex<Option<(Instant, Instant)>>,
 }
 
 /// After other nodes have said for so long that this one also runs elsewhere, it stops. Longer than it takes them to notice that an earlier
 /// process is gone.
-const DOUBLED_MAX: Duration = Duration::from_secs(5);
+const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
+const _: () = assert!(DUPLICATE_TIMEOUT.as_millis() > 2 * SILENCE_MAX.as_millis());
 
 impl RequestHandler {
-    /// `life`: the one that this node is in, with its log; `lives`: those of the others.
-    pub fn new(life: Begun, log: Log, lives: Arc<Lives>) -> RequestHandler {
-        RequestHandler { node: OnceLock::new(), machine: OnceLock::new(), life, log, lives, doubled: Mutex::default() }
+    /// `log`: this node's; `lives`: those of the others.
+    pub fn new(log: Log, lives: Arc<Lives>) -> RequestHandler {
+        let (node, machine, life, callers, refused_as_duplicate) = Default::default();
+        RequestHandler { node, machine, life, callers, log, lives, refused_as_duplicate }
     }
 
-    /// Records a refusal, and returns whether this process must stop: its data is stale, or it was refused as a duplicate for too long.
-    fn has_to_go(&self, why: NotThisLife) -> bool {
+    /// From now on the node talks to others as a member.
+    pub fn set_life(&self, life: Life) {
+        assert!(self.life.set(life).is_ok(), "a process has one life");
+    }
+
+    /// The nodes that wanted a connection before this one's life began.
+    pub fn callers(&self) -> BTreeSet<NodeId> {
+        lock(&self.callers).clone()
+    }
+
+    /// Records a refusal. The error says why this process must stop: its data is stale, or it was refused as a duplicate for too long.
+    pub fn note_refusal(&self, own: NodeId, by: NodeId, why: LifeRefusal) -> Result<(), String> {
         let now = Instant::now();
-        let mut doubled = lock(&self.doubled);
-        let (since, _) = doubled.filter(|(_, last)| now < *last + DOUBLED_MAX).unwrap_or((now, now));
-        *doubled = Some((since, now));
-        why == NotThisLife::Older || now >= since + DOUBLED_MAX
+        let mut refused_as_duplicate = lock(&self.refused_as_duplicate);
+        let (since, _) = refused_as_duplicate.filter(|(_, last)| now < *last + DUPLICATE_TIMEOUT).unwrap_or((now, now));
+        *refused_as_duplicate = Some((since, now));
+        if why == LifeRefusal::AlsoRuns && now < since + DUPLICATE_TIMEOUT {
+            return Ok(());
+        }
+        Err(format!(
+            "node {by} does not talk to this process: {why}. Two processes must not run as node {own}, nor one with an older copy of \
+             its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node"
+        ))
     }
 
     /// From now on addresses are looked up in the metadata.
@@ -72,29 +93,33 @@ impl Handler for RequestHandler {
         }
     }
 
-    fn life(&self) -> Option<Life> {
-        self.life.life(self.log.synced())
+    fn may_connect(&self, node: NodeId) -> bool {
+        let has_begun = self.life.get().is_some();
+        if !has_begun {
+            lock(&self.callers).insert(node);
+        }
+        has_begun
     }
 
-    fn meet(
+    fn life(&self) -> Option<Life> {
+        self.life.get().map(|life| Life { log: self.log.synced(), ..life.clone() })
+    }
+
+    fn admit_life(
         &self,
         node: NodeId,
         life: Life,
         silent_for: Option<Duration>,
         lane: Option<Lane>,
-    ) -> Result<Option<LifeWatch>, NotThisLife> {
+    ) -> Result<Option<LifeWatch>, LifeRefusal> {
         // Reports come on the control lane.
-        self.lives.meet(node, life, silent_for, lane == Some(Lane::Control)).map(Some)
+        self.lives.admit_life(node, life, silent_for, lane == Some(Lane::Control)).map(Some)
     }
 
-    fn not_met(&self, by: NodeId, why: NotThisLife) {
+    fn on_refused(&self, by: NodeId, why: LifeRefusal) {
         let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
-        if self.has_to_go(why) {
-            node.environment().tasks.fail(format!(
-                "node {by} does not talk to this process: {why}. Two processes must not run as node {}, nor one with an older copy \
-                 of its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node",
-                node.id()
-            ));
+        if let Err(reason) = self.note_refusal(node.id(), by, why) {
+            node.environment().tasks.fail(reason);
         }
     }
 
@@ -108,9 +133,9 @@ impl Directory for RequestHandler {
         self.machine.get().and_then(Weak::upgrade)?.address(node)
     }
 
-    fn not_there(&self, node: NodeId, address: &str) {
+    fn note_unreachable(&self, node: NodeId, address: &str) {
         if let Some(machine) = self.machine.get().and_then(Weak::upgrade) {
-            machine.not_there(node, address);
+            machine.note_unreachable(node, address);
         }
     }
 }
@@ -159,6 +184,9 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
 async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
     let Ok(ask) = envelope::decode::<Ask>(&request.header) else { return };
     let is_moved = match &ask {
+        Ask::Rejoin { cluster, id, address, life } if *cluster == node.cluster && *id != node.id() => {
+            return envelope::answer(reply, &answer_rejoin(&node, *id, address, life));
+        }
         // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
         Ask::Announce { id, .. } if *id == node.id() || node.lives.is_connected(*id) => {
             return envelope::answer(reply, &Answer::NotNow);
@@ -184,6 +212,16 @@ async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
         }
     };
     envelope::answer(reply, &answer);
+}
+
+/// Says whether a node that starts may begin a life.
+fn answer_rejoin(node: &Node, id: NodeId, address: &str, life: &Life) -> Answer {
+    let silent_for = node.transport().last_heard(id).map(|last| last.elapsed());
+    if let Err(why) = node.lives.check(id, life, silent_for) {
+        return Answer::MayNotRejoin(why);
+    }
+    node.machine.note_address(id, address);
+    Answer::MayRejoin(node.known_nodes())
 }
 
 /// Gives a chunk of a partition's state to a node that has lost its own.

@@ -133,8 +133,7 @@ impl Node {
         asked: NodeId,
         attempt: impl Future<Output = Result<Attempt<T>, E>>,
     ) -> Result<Attempt<T>, E> {
-        #[cfg(debug_assertions)]
-        if crate::raft::planted::has("waits-for-silent") {
+        if crate::planted::has("waits-for-silent") {
             return attempt.await;
         }
         let before = self.leader_of(group);

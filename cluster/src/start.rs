@@ -13,12 +13,13 @@ use crate::membership::enter::{self, Entrance};
 use crate::membership::founding::NewNode;
 use crate::membership::identity::{self, Identity};
 use crate::membership::join::{self, Answer, Ask};
-use crate::membership::life::{self, Begun};
+use crate::membership::life::NextLife;
 use crate::membership::lives::Lives;
 use crate::membership::machine::Machine;
 use crate::node::Node;
 use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
+use crate::rejoin;
 use crate::requests::RequestHandler;
 use crate::space;
 use crate::state_machine::{Host, StateMachine};
@@ -55,7 +56,6 @@ struct OwnNode {
 struct Presence {
     identity: transport::Identity,
     address: NodeAddress,
-    life: Begun,
     /// What it knows of the others.
     lives: Lives,
 }
@@ -82,38 +82,22 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let own = identify(&environment, &config, found.identity, &address, &listener, &*host).await?;
     // The metadata group says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata);
-    let lives = Lives::read(&environment).await.map_err(disk("reading which lives of other nodes were seen"))?;
-    let life = life::begin(&environment, lives.is_copy()).await.map_err(disk("noting that this node starts"))?;
+    let lives = Lives::read(&environment).await.map_err(disk("reading the file `lives`"))?;
     if config.is_restored {
+        tracing::warn!("--restored: this directory is taken for the newest; leave the flag out from the next start on");
         lives.forget();
     }
-    // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
-    match lives.write(&environment, true).await {
-        Err(error) if is_exhausted(&error) => {}
-        written => written.map_err(disk("writing which lives of other nodes were seen"))?,
-    }
     let identity = transport::Identity { cluster: own.cluster, node: own.node };
-    let presence = Presence { identity, address, life, lives };
-    let node = assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
+    let presence = Presence { identity, address, lives };
+    let (node, requests) =
+        assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
+    unless_stopped(&node, begin_life(&node, &requests)).await?;
     node.spawn("lives", remember_lives(node.clone()));
     node.spawn("find others", announce::find_others(node.clone()));
-    // Before any Raft group opens, the others get the chance to refuse this node as stale or as a duplicate.
-    let missing = announce::greet_others(&node).await;
-    if life.is_copy {
-        let heard = async {
-            if !config.is_restored {
-                announce::hear_from_all(&node, missing).await;
-            }
-            match life.trust(&environment).await {
-                // The directory stays marked as a copy, so the next start waits for all nodes again.
-                Err(error) if is_exhausted(&error) => Ok(()),
-                trusted => trusted.map_err(disk("writing which life this is")),
-            }
-        };
-        unless_stopped(&node, heard).await?;
-    }
     let opened = unless_stopped(&node, open_metadata(&node, &own)).await;
     opened?;
+    // Groups that are open ack entries, so the others have to hear how far the log goes.
+    node.spawn("report", steward::report(node.clone()));
     // This starts before all partitions are open, which may take long: it lets open ones stand for election.
     node.spawn("space", space::run(node.clone()));
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
@@ -122,11 +106,25 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         let member = Identity::Member { cluster: own.cluster, node: own.node };
         identity::write(&environment, member).await.map_err(disk("writing the identity"))?;
     }
-    node.spawn("report", steward::report(node.clone()));
     node.spawn("decide", steward::decide(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
     node.spawn("announce", announce::announce(node.clone()));
     Ok(node)
+}
+
+/// Lets the others refuse this node as stale or as a duplicate, and then notes its start. No Raft group may open before.
+async fn begin_life(node: &Node, requests: &RequestHandler) -> Result<(), Error> {
+    let environment = node.environment();
+    let next = NextLife::draw(environment, node.context.log.synced()).await.map_err(disk("reading the file `life`"))?;
+    rejoin::ask_others(node, requests, next.life.clone(), next.is_copy || node.lives.is_copy()).await?;
+    let life = next.begin(environment).await.map_err(disk("writing the file `life`"))?;
+    // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
+    match node.lives.write(environment, true).await {
+        Err(error) if is_exhausted(&error) => {}
+        written => written.map_err(disk("writing the file `lives`"))?,
+    }
+    requests.set_life(life);
+    Ok(())
 }
 
 /// Runs a step of the start; an error if the node has to stop meanwhile.
@@ -253,7 +251,7 @@ async fn check_same_cluster(
                 return Err(Error::Left { cluster: own, node: id });
             }
             Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
-            Ok((_, Answer::NotNow)) => {}
+            Ok((_, Answer::NotNow | Answer::MayRejoin(_) | Answer::MayNotRejoin(_))) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
     }
@@ -269,8 +267,8 @@ async fn assemble(
     machine: Machine,
     presence: Presence,
     has_taken_part: bool,
-) -> Result<Arc<Node>, Error> {
-    let Presence { identity, address, life, lives } = presence;
+) -> Result<(Arc<Node>, Arc<RequestHandler>), Error> {
+    let Presence { identity, address, lives } = presence;
     let log = crate::log::Log::open(environment, config.log.clone()).await?;
     let machine = Arc::new(machine);
     let metadata = log.group(GroupId::METADATA);
@@ -285,7 +283,7 @@ async fn assemble(
         return Err(Error::MetadataLost);
     }
     let lives = Arc::new(lives);
-    let requests = Arc::new(RequestHandler::new(life, log.clone(), lives.clone()));
+    let requests = Arc::new(RequestHandler::new(log.clone(), lives.clone()));
     requests.set_machine(&machine);
     let transport =
         Transport::start(environment, identity, listener, requests.clone(), requests.clone(), Limits::default());
@@ -293,7 +291,7 @@ async fn assemble(
         GroupContext { environment: environment.clone(), config: config.clone(), node: identity.node, log, transport };
     let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, lives));
     requests.set_node(&node);
-    Ok(node)
+    Ok((node, requests))
 }
 
 /// Opens the metadata group, and waits until this node knows its cluster.
@@ -341,7 +339,7 @@ async fn remember_lives(node: Arc<Node>) {
         sleep(LIVES_INTERVAL).await;
         match node.lives.write(node.environment(), false).await {
             Err(error) if !is_exhausted(&error) => {
-                return node.environment().tasks.fail(format!("writing which lives of other nodes were seen: {error}"));
+                return node.environment().tasks.fail(format!("writing the file `lives`: {error}"));
             }
             _ => {}
         }

@@ -41,7 +41,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const PROPOSAL_RETRY: Duration = Duration::from_millis(500);
 
 /// How long a report of a leadership change is delayed to batch further ones: after an election one node may lead many partitions.
-const NEWS_WAIT: Duration = Duration::from_millis(20);
+const REPORT_DEBOUNCE: Duration = Duration::from_millis(20);
 
 /// Rounds between handovers, so that the last ones are in the reports.
 const ROUNDS_PER_HANDOVER: u32 = 4;
@@ -72,7 +72,7 @@ pub async fn report(node: Arc<Node>) {
             }
             Ok(()) = led.changed(), if !is_soon => {
                 is_soon = true;
-                ticks.reset_after(NEWS_WAIT);
+                ticks.reset_after(REPORT_DEBOUNCE);
             }
             Some((peer, reply)) = replies.next() => {
                 let clock_ms = reply.ok().and_then(|reply| envelope::decode(&reply.header).ok());
@@ -86,7 +86,7 @@ pub async fn report(node: Arc<Node>) {
 }
 
 /// This node's report, how far its log is durable, and where it listens for other nodes.
-pub fn encode_report(node: &Node) -> Bytes {
+fn encode_report(node: &Node) -> Bytes {
     envelope::encode(&(node.report(), node.context.log.synced(), &node.address.cluster))
 }
 
@@ -181,10 +181,12 @@ fn metadata_voters(nodes: usize) -> usize {
 pub async fn decide(node: Arc<Node>) {
     let mut ticks = ticks(node.config().report_interval);
     let (mut rounds, mut silence, mut readiness) = (0, Silence::default(), Readiness::default());
+    let mut newcomer_since = None;
     loop {
         ticks.tick().await;
         if node.leaderships.of(GroupId::METADATA).is_none() {
             (rounds, silence, readiness) = (0, Silence::default(), Readiness::default());
+            newcomer_since = None;
             continue;
         }
         rounds += 1;
@@ -192,7 +194,7 @@ pub async fn decide(node: Arc<Node>) {
         let led = reports.values().flat_map(|report| &report.led);
         let ready = led.flat_map(|led| led.caught_up.iter().map(|id| (led.partition, led.term, *id)));
         readiness.update(Instant::now(), ready);
-        if !replace(&node, &mut silence).await {
+        if !replace(&node, &mut silence, &mut newcomer_since).await {
             place(&node).await;
         }
         if rounds % ROUNDS_PER_HANDOVER == 0 {
@@ -203,11 +205,16 @@ pub async fn decide(node: Arc<Node>) {
 
 /// Gives the share of a node that was silent for too long to others, and lets one that is back have a share again. Returns whether a node
 /// is about to be replaced by a new one, which should get nothing else first.
-async fn replace(node: &Arc<Node>, silence: &mut Silence) -> bool {
+async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut Option<Instant>) -> bool {
     let state = node.state();
     let is_there = |member| node.is_alive(member) && node.is_reached(member);
     silence.update(Instant::now(), state.members().into_iter().filter(|member| !is_there(*member)));
-    let has_successor = has_newcomer(&state, is_there);
+    // A node that has only just entered may not have answered yet, and is waited for as long as any other.
+    let missed = silence.longer_than(node.config().alive_timeout, Instant::now());
+    let is_expected =
+        |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
+    let has_successor = has_newcomer(&state, is_expected) && !crate::planted::has("replaces-the-living");
+    *newcomer_since = has_successor.then(|| newcomer_since.unwrap_or_else(Instant::now));
     let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
     let Some(after) = after else { return false };
     let silent = silence.longer_than(after, Instant::now());
@@ -215,8 +222,12 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence) -> bool {
         tracing::warn!(node = %id, ?from, ?to, "a node's standing changes");
         propose(node, &Command::SetStanding { id, from, to }).await;
     }
-    let silent = silence.longer_than(Duration::ZERO, Instant::now());
-    has_successor && next_standing(&node.state(), &silent, is_there).is_some()
+    // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
+    let state = node.state();
+    let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < *newcomer_since;
+    let may_go =
+        |id: NodeId| next_standing(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some();
+    has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go)
 }
 
 /// Whether a node is about to get its first replicas. It should then take over those of a silent node first.
@@ -292,7 +303,9 @@ async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness
     let takes = |id: NodeId| state.standing(id) == Standing::Active;
     // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
-    let keeps_up = |partition, id| readiness.has_lasted(partition, id, ready_for, now);
+    let keeps_up = |partition, id| {
+        readiness.has_lasted(partition, id, ready_for, now) || crate::planted::has("hands-over-blindly")
+    };
     let handovers = handovers(reports, takes, keeps_up);
     join_all(handovers.into_iter().map(|(partition, from, to)| ask(node, partition, from, to))).await;
 }
@@ -352,7 +365,8 @@ impl Node {
             return;
         };
         let view = replica.view();
-        let may_take = view.voters.len() == 1 && view.all_voters().contains(&to) && self.has_space(to);
+        let may_take =
+            to != self.id() && view.voters.len() == 1 && view.all_voters().contains(&to) && self.has_space(to);
         if may_take
             && replica.is_caught_up(to)
             && let Err(error) = replica.inner.group.transfer(to).await

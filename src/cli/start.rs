@@ -131,7 +131,7 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let environment = Environment::system(&config.data_dir)
         .map_err(|error| Failure::io(format!("creating data_dir {}", config.data_dir), &error))?;
     // What `dev` starts may be temporary.
-    if let Some(place) = environment::forgetful_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
+    if let Some(place) = environment::volatile_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
         tell(format_args!(
             "warning: data_dir {} is in {place}: what this node has acked is lost when that goes; give it a directory on a disk",
             config.data_dir

@@ -54,6 +54,8 @@ pub struct Config {
     pub segment_bytes: usize,
     /// After how long a silence a node's share goes to others; `None` is never.
     pub replace_after: Option<Duration>,
+    /// How long a restarted node waits to hear from all members; `None` is not at all.
+    pub wait_for_all: Option<Duration>,
     /// Bytes of the log's files beyond which old entries should go.
     pub log_bytes_max: usize,
     /// How often a leader tells its followers that it lives.
@@ -94,6 +96,7 @@ impl Default for Config {
             write_out_interval: Duration::from_secs(60),
             segment_bytes: 64 << 20,
             replace_after: Some(Duration::from_secs(600)),
+            wait_for_all: None,
             log_bytes_max: 1 << 30,
             heartbeat_interval: Duration::from_millis(200),
             election_timeout_min: Duration::from_millis(500),
@@ -325,6 +328,16 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Bytes(|config| &mut config.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
     },
     Setting {
+        name: "wait_for_all",
+        what: "How long a restarted node waits until every other member has said that its data is the newest. Set it \
+               where machines or disks are restored from snapshots: unlike a copied directory, such a node cannot \
+               notice by itself that it has forgotten acked events.",
+        why: "off, because while one node is away, a second one that restarts would keep the cluster waiting for so long",
+        empty_default: "",
+        is_basic: false,
+        kind: Kind::DurationOrOff(|config| &mut config.wait_for_all, SECOND..=CENTURIES),
+    },
+    Setting {
         name: "replace_after",
         what: "How long a node may be silent before its replicas are created again on other nodes, if there are \
                enough. `off`: never.",
@@ -347,7 +360,8 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "election_timeout_min",
-        what: "Shortest silence of a leader after which a follower stands for election.",
+        what: "A follower stands for election when its leader's lease is over, and then a time that it draws between \
+               this and `election_timeout_max`. It takes seven eighths of both: the rest is for the election.",
         why: "above the pauses of a busy machine, low enough that writes go on within two seconds of a leader's death",
         empty_default: "",
         is_basic: false,
@@ -355,7 +369,7 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "election_timeout_max",
-        what: "Longest such silence: each follower draws its own between the two.",
+        what: "The longest time that a follower draws, and the length of a leader's lease.",
         why: "the spread lets one candidate win before the next stands",
         empty_default: "",
         is_basic: false,

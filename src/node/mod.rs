@@ -219,6 +219,7 @@ fn cluster_config(config: &Config, http_address: &str) -> cluster::Config {
         cluster_address: config.cluster_addr.clone(),
         join: config.join.clone(),
         is_restored: config.is_restored,
+        wait_for_all: config.wait_for_all.unwrap_or_default(),
         partitions: config.partitions,
         replication_factor: u8::try_from(config.replication_factor).unwrap_or(u8::MAX),
         settings: ClusterSettings::of(config).encode(),
@@ -285,9 +286,10 @@ fn start_error(config: &Config, error: &cluster::Error) -> Error {
             Error::Configuration(format!("data_dir {}: {text}", config.data_dir))
         }
         cluster::Error::IdentityDamaged(_) => Error::Failed(format!("data_dir {}: {text}", config.data_dir)),
-        cluster::Error::Config(_) | cluster::Error::OtherCluster { .. } | cluster::Error::Refused(_) => {
-            Error::Configuration(text)
-        }
+        cluster::Error::Config(_)
+        | cluster::Error::OtherCluster { .. }
+        | cluster::Error::Refused(_)
+        | cluster::Error::Stale(_) => Error::Configuration(text),
         cluster::Error::Left { .. } => Error::Removed(text),
         _ => Error::Failed(text),
     }

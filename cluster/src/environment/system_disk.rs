@@ -124,7 +124,7 @@ fn overwrite_in_place(_: &std::fs::File) {}
 
 /// The file system of a directory, if it forgets everything when the machine or the container ends.
 #[cfg(target_os = "linux")]
-pub fn forgetful_file_system(directory: &Path) -> Option<&'static str> {
+pub fn volatile_file_system(directory: &Path) -> Option<&'static str> {
     const TMPFS: u64 = 0x0102_1994;
     const RAMFS: u64 = 0x8584_58f6;
     const OVERLAY: u64 = 0x794c_7630;
@@ -137,7 +137,7 @@ pub fn forgetful_file_system(directory: &Path) -> Option<&'static str> {
 
 /// The file system of a directory, if it is known to forget everything.
 #[cfg(not(target_os = "linux"))]
-pub fn forgetful_file_system(_: &Path) -> Option<&'static str> {
+pub fn volatile_file_system(_: &Path) -> Option<&'static str> {
     None
 }
 

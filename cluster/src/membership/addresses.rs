@@ -38,7 +38,7 @@ impl Addresses {
     }
 
     /// A node was not reached at an address.
-    pub fn not_there(&self, node: NodeId, address: &str) {
+    pub fn note_unreachable(&self, node: NodeId, address: &str) {
         if let Some(heard) = lock(&self.heard).get_mut(&node) {
             heard.is_doubted = heard.address == address;
         }
@@ -56,12 +56,12 @@ mod tests {
         assert_eq!(addresses.of(node, known()), known());
         addresses.note(node, "new:1");
         assert_eq!(addresses.of(node, known()).unwrap(), "new:1");
-        addresses.not_there(node, "new:1");
+        addresses.note_unreachable(node, "new:1");
         assert_eq!(addresses.of(node, known()), known());
         assert_eq!(addresses.of(node, None).unwrap(), "new:1");
-        addresses.not_there(node, "old:1");
+        addresses.note_unreachable(node, "old:1");
         assert_eq!(addresses.of(node, known()).unwrap(), "new:1");
-        addresses.not_there(node, "new:1");
+        addresses.note_unreachable(node, "new:1");
         addresses.note(node, "newer:1");
         assert_eq!(addresses.of(node, known()).unwrap(), "newer:1");
         assert_eq!(addresses.of(NodeId(3), None), None);

@@ -4,13 +4,13 @@
 //! the metadata group, which answers with the node's id: always the same one for this entry number. So asking again, after a lost
 //! answer or a crash of either side, does not add a second node.
 
-use super::command::{Command, NodeAddress, Outcome};
+use super::command::{Command, NodeAddress, Outcome, Standing};
 use super::founding::NewNode;
 use crate::envelope;
 use crate::environment::Environment;
 use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::message;
-use crate::transport::{CallError, Identity, Request, call_stranger};
+use crate::transport::{CallError, Identity, Life, LifeRefusal, Request, call_stranger};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,6 +22,8 @@ pub enum Ask {
     Enter { entry: u128, node: NodeAddress },
     /// A member says where it is now.
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
+    /// A member that starts, and listens at `address`, asks whether it may begin this life.
+    Rejoin { cluster: ClusterId, id: NodeId, address: String, life: Life },
 }
 
 /// What a member answers.
@@ -37,14 +39,19 @@ pub enum Answer {
     Refused,
     /// The node that answers belongs to no cluster either.
     New(NewNode),
+    /// Nothing is known against that life. These are all nodes, and where they were last heard of.
+    MayRejoin(Vec<(NodeId, Standing, String)>),
+    /// That life would be refused.
+    MayNotRejoin(LifeRefusal),
 }
 
 impl Ask {
-    /// What to propose to the metadata group of `cluster`; `None` if the node belongs to another one.
+    /// What to propose to the metadata group of `cluster`; `None` if the node belongs to another one, or there is nothing to decide.
     pub fn command(self, cluster: ClusterId) -> Option<Command> {
         match self {
             Ask::Enter { entry, node } => Some(Command::AddNode { entry, node }),
             Ask::Announce { cluster: own, id, node } => (own == cluster).then_some(Command::UpdateNode { id, node }),
+            Ask::Rejoin { .. } => None,
         }
     }
 }

@@ -3,7 +3,8 @@
 //! Raft relies on nodes that remember their votes and acked entries, so a node must not run twice, nor come back with an older directory.
 //! In every handshake a node sends its life, and how far its log is durable now. A life other than the known one is accepted only if
 //!
-//! - it is later, and its log goes at least as far as was ever seen: otherwise the directory is an older one;
+//! - it descends from the known one, and that had all of the log at its end that it was ever seen to have: otherwise the directory is an
+//!   older one, however much it has written since;
 //! - the known life is over: its connections are closed, or silent.
 //!
 //! The known life, too, is refused if it comes back with a shorter log, as after restoring a snapshot of a machine with its memory.
@@ -11,7 +12,7 @@
 use super::file::{self, Kind};
 use crate::environment::{Environment, lock};
 use crate::ids::NodeId;
-use crate::transport::{Life, LifeWatch, NotThisLife};
+use crate::transport::{Life, LifeRefusal, LifeWatch};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Mutex;
@@ -19,12 +20,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// A life whose connections are open but have been silent for so long is over: five heartbeats.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+pub const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 const KIND: Kind = Kind { path: "lives", magic: *b"HMLV", version: 1 };
 
-/// The content of the file: of each node its life, and how far its log went when last heard.
-type Stored = Vec<(NodeId, Life, u64)>;
+/// The content of the file: of each node the number and key of its life, and how far its log went when last heard.
+type Stored = Vec<(NodeId, (u64, u64), u64)>;
 
 /// The newest life of each other node.
 #[derive(Debug, Default)]
@@ -38,7 +39,8 @@ pub struct Lives {
 
 #[derive(Debug)]
 struct Known {
-    life: Life,
+    /// Its number and key.
+    life: (u64, u64),
     /// How far its log went when last heard.
     log: u64,
     /// Connections of this life end when this is dropped.
@@ -46,8 +48,26 @@ struct Known {
 }
 
 impl Known {
-    fn new(life: Life, log: u64) -> Known {
+    fn new(life: (u64, u64), log: u64) -> Known {
         Known { life, log, links: watch::Sender::new(()) }
+    }
+
+    /// Whether another life may take the place of this one.
+    fn check(&self, next: &Life, silent_for: Option<Duration>) -> Result<(), LifeRefusal> {
+        let (number, key) = self.life;
+        let descends = next.number > number
+            && match next.earlier.get((next.number - number - 1) as usize) {
+                Some((earlier, log)) => *earlier == key && *log >= self.log,
+                // This node was away for more lives than are told.
+                None => next.earlier.last().is_some_and(|(_, log)| *log >= self.log),
+            };
+        let is_over = self.links.receiver_count() == 0 || silent_for.is_none_or(|silent| silent > SILENCE_MAX);
+        match () {
+            () if crate::planted::has("takes-old-copies") => Ok(()),
+            () if !descends => Err(LifeRefusal::Older),
+            () if !is_over => Err(LifeRefusal::AlsoRuns),
+            () => Ok(()),
+        }
     }
 }
 
@@ -77,10 +97,10 @@ impl Lives {
         lock(&self.known).clear();
     }
 
-    /// Writes the file if its content has changed. `is_last` forces the write, which a node does when it starts and when it stops.
-    pub async fn write(&self, environment: &Environment, is_last: bool) -> io::Result<()> {
+    /// Writes the file if its content has changed. `is_forced` forces the write, which a node does when it starts and when it stops.
+    pub async fn write(&self, environment: &Environment, is_forced: bool) -> io::Result<()> {
         let news: Stored = lock(&self.known).iter().map(|(node, known)| (*node, known.life, known.log)).collect();
-        if is_last || news != *lock(&self.stored) {
+        if is_forced || news != *lock(&self.stored) {
             file::write_original(environment, KIND, news.clone()).await?;
             *lock(&self.stored) = news;
         }
@@ -89,31 +109,22 @@ impl Lives {
 
     /// Accepts or refuses the life in a node's handshake. `silent_for`: how long nothing has come from that node. `is_in_order`: whether
     /// the handshake came on the same lane as the node's reports, so that no report can have overtaken it.
-    pub fn meet(
+    pub fn admit_life(
         &self,
         node: NodeId,
         life: Life,
         silent_for: Option<Duration>,
         is_in_order: bool,
-    ) -> Result<LifeWatch, NotThisLife> {
+    ) -> Result<LifeWatch, LifeRefusal> {
         let mut all = lock(&self.known);
-        let known = all.entry(node).or_insert_with(|| Known::new(life, 0));
-        if (life.number, life.key) == (known.life.number, known.life.key) {
+        let known = all.entry(node).or_insert_with(|| Known::new((life.number, life.key), 0));
+        if (life.number, life.key) == known.life {
             if is_in_order && life.log < known.log {
-                return Err(NotThisLife::Older);
+                return Err(LifeRefusal::Older);
             }
         } else {
-            let is_older = life.number <= known.life.number || life.log < known.log;
-            #[cfg(debug_assertions)]
-            let is_older = is_older && !crate::raft::planted::has("takes-old-copies");
-            if is_older {
-                return Err(NotThisLife::Older);
-            }
-            let is_silent = silent_for.is_none_or(|silent| silent > SILENCE_MAX);
-            if known.links.receiver_count() > 0 && !is_silent {
-                return Err(NotThisLife::AlsoRuns);
-            }
-            *known = Known::new(life, known.log);
+            known.check(&life, silent_for)?;
+            *known = Known::new((life.number, life.key), known.log);
         }
         Ok(known.links.subscribe())
     }
@@ -125,9 +136,9 @@ impl Lives {
         }
     }
 
-    /// Whether a node has ever said which life it is in; then it also knows those of others.
-    pub fn knows_lives(&self, node: NodeId) -> bool {
-        lock(&self.known).contains_key(&node)
+    /// Whether [`Lives::admit_life`] would accept a life that has not begun yet. Notes nothing.
+    pub fn check(&self, node: NodeId, next: &Life, silent_for: Option<Duration>) -> Result<(), LifeRefusal> {
+        lock(&self.known).get(&node).map_or(Ok(()), |known| known.check(next, silent_for))
     }
 
     /// Whether a node has open connections to this one.
@@ -143,37 +154,42 @@ mod tests {
     const NODE: NodeId = NodeId(2);
     const NOW: Option<Duration> = Some(Duration::ZERO);
 
+    /// A life that has just begun, after one with the key before its own.
     fn life(number: u64, key: u64, log: u64) -> Life {
-        Life { number, key, log }
+        Life { number, key, log, earlier: vec![(key - 1, log)] }
     }
 
     #[test]
     fn a_restarted_node_is_met_as_soon_as_its_last_life_is_over() {
         let lives = Lives::default();
-        let first = lives.meet(NODE, life(1, 7, 0), None, true).unwrap();
-        assert!(lives.meet(NODE, life(1, 7, 0), NOW, true).is_ok(), "another connection");
-        assert_eq!(lives.meet(NODE, life(2, 8, 0), NOW, true).unwrap_err(), NotThisLife::AlsoRuns);
+        let first = lives.admit_life(NODE, life(1, 7, 0), None, true).unwrap();
+        assert!(lives.admit_life(NODE, life(1, 7, 0), NOW, true).is_ok(), "another connection");
+        assert_eq!(lives.admit_life(NODE, life(2, 8, 0), NOW, true).unwrap_err(), LifeRefusal::AlsoRuns);
         drop(first);
-        let second = lives.meet(NODE, life(2, 8, 0), NOW, true).unwrap();
+        let second = lives.admit_life(NODE, life(2, 8, 0), NOW, true).unwrap();
         assert!(second.has_changed().is_ok());
-        let third = lives.meet(NODE, life(3, 9, 0), Some(Duration::from_secs(2)), true);
+        let third = lives.admit_life(NODE, life(3, 9, 0), Some(Duration::from_secs(2)), true);
         assert!(third.is_ok(), "the last one is silent, as after a power cut");
         assert!(second.has_changed().is_err(), "its connections end");
-        assert_eq!(lives.meet(NODE, life(2, 8, 0), NOW, true).unwrap_err(), NotThisLife::Older, "it was only paused");
+        assert_eq!(
+            lives.admit_life(NODE, life(2, 8, 0), NOW, true).unwrap_err(),
+            LifeRefusal::Older,
+            "it was only paused"
+        );
     }
 
     #[test]
     fn an_older_directory_is_refused() {
         let lives = Lives::default();
-        drop(lives.meet(NODE, life(4, 7, 100), None, true).unwrap());
+        drop(lives.admit_life(NODE, life(4, 7, 100), None, true).unwrap());
         lives.note_log(NODE, 150);
         assert_eq!(
-            lives.meet(NODE, life(4, 8, 150), None, true).unwrap_err(),
-            NotThisLife::Older,
+            lives.admit_life(NODE, life(4, 8, 150), None, true).unwrap_err(),
+            LifeRefusal::Older,
             "a copy started first"
         );
-        assert_eq!(lives.meet(NODE, life(5, 8, 149), None, true).unwrap_err(), NotThisLife::Older);
-        assert!(lives.meet(NODE, life(5, 8, 150), None, true).is_ok());
+        assert_eq!(lives.admit_life(NODE, life(5, 8, 149), None, true).unwrap_err(), LifeRefusal::Older);
+        assert!(lives.admit_life(NODE, life(5, 8, 150), None, true).is_ok());
     }
 
     #[tokio::test]
@@ -181,29 +197,45 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let environment = Environment::system(directory.path()).unwrap();
         let lives = Lives::read(&environment).await.unwrap();
-        drop(lives.meet(NODE, life(4, 7, 100), None, true).unwrap());
+        drop(lives.admit_life(NODE, life(4, 7, 100), None, true).unwrap());
         lives.note_log(NODE, 150);
         lives.write(&environment, false).await.unwrap();
         let lives = Lives::read(&environment).await.unwrap();
-        assert_eq!(lives.meet(NODE, life(5, 8, 149), None, true).unwrap_err(), NotThisLife::Older);
-        assert!(lives.meet(NODE, life(5, 8, 150), None, true).is_ok());
+        assert_eq!(lives.admit_life(NODE, life(5, 8, 149), None, true).unwrap_err(), LifeRefusal::Older);
+        assert!(lives.admit_life(NODE, life(5, 8, 150), None, true).is_ok());
     }
 
     #[test]
     fn a_node_that_was_set_back_with_its_memory_is_refused() {
         let lives = Lives::default();
-        drop(lives.meet(NODE, life(4, 7, 100), None, true).unwrap());
+        drop(lives.admit_life(NODE, life(4, 7, 100), None, true).unwrap());
         lives.note_log(NODE, 150);
-        assert!(lives.meet(NODE, life(4, 7, 149), NOW, false).is_ok(), "a report may have overtaken this");
-        assert_eq!(lives.meet(NODE, life(4, 7, 149), NOW, true).unwrap_err(), NotThisLife::Older);
-        assert!(lives.meet(NODE, life(4, 7, 150), NOW, true).is_ok());
+        assert!(lives.admit_life(NODE, life(4, 7, 149), NOW, false).is_ok(), "a report may have overtaken this");
+        assert_eq!(lives.admit_life(NODE, life(4, 7, 149), NOW, true).unwrap_err(), LifeRefusal::Older);
+        assert!(lives.admit_life(NODE, life(4, 7, 150), NOW, true).is_ok());
     }
 
     #[test]
     fn bytes_are_the_golden_ones() {
-        let stored: (Option<u64>, Stored) = (Some(7), vec![(NODE, life(3, 0x0123_4567_89ab_cdef, 300), 301)]);
+        let stored: (Option<u64>, Stored) = (Some(7), vec![(NODE, (3, 9), 101)]);
         let golden = include_bytes!("../../tests/golden/lives.v1");
         assert_eq!(file::encode(KIND, &stored), golden);
         assert_eq!(file::decode::<(Option<u64>, Stored)>(KIND, golden).unwrap(), stored);
+    }
+
+    #[test]
+    fn an_older_directory_stays_refused_however_much_it_has_run_since() {
+        let lives = Lives::default();
+        drop(lives.admit_life(NODE, life(4, 7, 100), None, true).unwrap());
+        lives.note_log(NODE, 150);
+        let check =
+            |number, known| lives.check(NODE, &Life { number, key: 1, log: 900, earlier: vec![(2, 800), known] }, None);
+        assert_eq!(check(6, (7, 149)), Err(LifeRefusal::Older), "copied within the known life");
+        assert_eq!(check(6, (3, 700)), Err(LifeRefusal::Older), "copied before it");
+        assert_eq!(
+            [check(6, (7, 150)), check(99, (3, 150)), check(99, (3, 149))],
+            [Ok(()), Ok(()), Err(LifeRefusal::Older)]
+        );
+        assert!(lives.admit_life(NODE, life(5, 8, 150), None, true).is_ok(), "asking has changed nothing");
     }
 }

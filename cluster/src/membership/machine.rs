@@ -105,16 +105,15 @@ impl Machine {
 
     /// Notes where a node listens, as it says itself.
     pub fn note_address(&self, node: NodeId, address: &str) {
-        #[cfg(debug_assertions)]
-        if crate::raft::planted::has("forgets-addresses") {
+        if crate::planted::has("forgets-addresses") {
             return;
         }
         self.addresses.note(node, address);
     }
 
     /// Notes that a node was not reached at an address.
-    pub fn not_there(&self, node: NodeId, address: &str) {
-        self.addresses.not_there(node, address);
+    pub fn note_unreachable(&self, node: NodeId, address: &str) {
+        self.addresses.note_unreachable(node, address);
     }
 
     fn decided_address(&self, node: NodeId) -> Option<String> {

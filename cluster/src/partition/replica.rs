@@ -148,7 +148,9 @@ impl Replica {
     /// As a leader: whether a member's log has all but the newest entries.
     pub(crate) fn is_caught_up(&self, member: NodeId) -> bool {
         let matched = self.view().matched.get(&member).copied().flatten();
-        self.inner.group.log().has_at_most_after(matched, BEHIND_ENTRIES_MAX, BEHIND_BYTES_MAX)
+        let bytes_max =
+            if crate::planted::has("hands-over-blindly") { BEHIND_BYTES_MAX << 10 } else { BEHIND_BYTES_MAX };
+        self.inner.group.log().has_at_most_after(matched, BEHIND_ENTRIES_MAX, bytes_max)
     }
 
     /// Whether the replica has been closed.

@@ -5,10 +5,10 @@ use super::confirmation::{Leadership, follows};
 use super::context::GroupContext;
 use super::log_store::LogStore;
 use super::network::Network;
-use super::pulse;
 use super::server::Server;
 use super::types::{Answer, Data, TypeConfig, leadership, log_id};
 use super::view::View;
+use super::watchdog;
 use crate::config::Config;
 use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use crate::log::{Admitted, GroupLog, RECORD_OVERHEAD_BYTES};
@@ -58,8 +58,8 @@ pub struct Group {
     applier: Applier,
     server: Server,
     network: Network,
-    /// The task of [`pulse::watch`].
-    pulse: JoinHandle<()>,
+    /// The task of [`watchdog::watch`].
+    watchdog: JoinHandle<()>,
 }
 
 /// An entry that was appended, committed and applied here.
@@ -110,9 +110,9 @@ impl Group {
         let raft = raft.map_err(|error| io::Error::other(format!("group {id} does not open: {error}")))?;
         applier.set_opening(false);
         raft.run();
-        let pulse = environment.tasks.spawn("pulse", pulse::watch(raft.clone()));
+        let watchdog = environment.tasks.spawn("watchdog", watchdog::watch(raft.clone()));
         let server = Server::new(context, id, raft.clone());
-        Ok(Group { id, node: context.node, raft, log, applier, server, network, pulse })
+        Ok(Group { id, node: context.node, raft, log, applier, server, network, watchdog })
     }
 
     pub fn id(&self) -> GroupId {
@@ -300,8 +300,9 @@ impl Group {
     /// because after a transfer has begun this leader takes no writes until another one is elected.
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node does not lead yet"))?;
+        assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
         let follows = timeout(CONFIRM_TIMEOUT, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);
-        if !follows {
+        if !follows && !crate::planted::has("hands-over-blindly") {
             return Err(io::Error::other(format!("node {to} does not follow this leader now")));
         }
         self.raft.trigger().transfer_leader(to.0).await.map_err(other)
@@ -327,7 +328,9 @@ impl Group {
         }
         self.raft.trigger().purge_log(upto.0).await.map_err(other)?;
         for _ in 0..CUTS_MAX {
-            self.network.purging.send_replace(upto);
+            if !crate::planted::has("purge-waits") {
+                self.network.purging.send_replace(upto);
+            }
             let is_purged = async {
                 while metrics.borrow_watched().purged.as_ref().is_none_or(|purged| purged.index < upto.0) {
                     metrics.changed().await.map_err(other)?;
@@ -354,7 +357,7 @@ impl Group {
 
     /// Stops taking part; what was acknowledged stays in the log. On return the state machine is left alone.
     pub async fn shutdown(&self) {
-        self.pulse.abort();
+        self.watchdog.abort();
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(group = %self.id, %error, "a group's task did not end cleanly");
         }
@@ -405,14 +408,13 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
     let raft_config = openraft::Config {
         cluster_name: format!("group {group}"),
         heartbeat_interval: millis(config.heartbeat_interval),
-        election_timeout_min: millis(config.election_timeout_min),
-        election_timeout_max: millis(config.election_timeout_max),
+        // A follower waits for the longest timeout, which is its leader's lease, and then for the one that it has drawn. With seven eighths
+        // of the defaults that is 1.14 to 1.4 s, which leaves time for the election within a second and a half.
+        election_timeout_min: millis(config.election_timeout_min) * 7 / 8,
+        election_timeout_max: millis(config.election_timeout_max) * 7 / 8,
         // If it were on, a leader that lost unsynced entries in a power cut would resume its term and write other entries at their
         // offsets, while a follower has kept the first ones: replicas would differ.
-        #[cfg(not(debug_assertions))]
-        enable_leader_restore: Some(false),
-        #[cfg(debug_assertions)]
-        enable_leader_restore: Some(super::planted::has("leader-restore")),
+        enable_leader_restore: Some(crate::planted::has("leader-restore")),
         enable_pre_vote: Some(true),
         // The first entries of a replica that begins anew may name it as the only voter, as it was long ago. It would elect itself,
         // and commit alone. [`Group::set_may_lead`] allows elections later.

@@ -19,7 +19,7 @@
 //! - It stops a group for good when an append fails: entries get room in the log before they are handed to it ([`server`]).
 //! - It can miss that a snapshot was triggered while it was looking at an earlier one: [`Group::purge`] triggers it again.
 //! - It publishes a new role before the metrics that have it: [`group::Changes`] waits for both.
-//! - It keeps ticking while the disk hangs, until its queue is full and it deadlocks: [`pulse`] suspends the ticks.
+//! - It keeps ticking while the disk hangs, until its queue is full and it deadlocks: [`watchdog`] suspends the ticks.
 //! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
 //! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
 //! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].
@@ -33,13 +33,13 @@ mod incoming;
 mod log_store;
 mod network;
 #[cfg(debug_assertions)]
-pub mod planted;
-mod pulse;
+mod planted;
 mod runtime;
 mod server;
 pub mod spool;
 mod types;
 mod view;
+mod watchdog;
 mod wire;
 
 #[cfg(test)]

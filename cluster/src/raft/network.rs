@@ -214,7 +214,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     {
         // `append` sends at once, in the order of the input; `buffered` awaits the answers in that order.
         let client: &'s Client = self;
-        let reading = Reading::default();
+        let reading = ReadCursor::default();
         let (asked, answered) = (reading.clone(), reading.clone());
         let requests = entries_first(requests.fuse()).inspect(move |request| asked.begin(request));
         let answers = requests.map(move |request| client.append(&request)).buffered(APPENDS_IN_FLIGHT);
@@ -272,17 +272,17 @@ impl RaftNetworkV2<TypeConfig> for Client {
 
 /// The first entry that a stream may still read from the log; none before its first request. Clones are the same.
 #[derive(Clone)]
-struct Reading(Arc<AtomicU64>);
+struct ReadCursor(Arc<AtomicU64>);
 
 const NOTHING: u64 = u64::MAX;
 
-impl Default for Reading {
+impl Default for ReadCursor {
     fn default() -> Self {
-        Reading(Arc::new(AtomicU64::new(NOTHING)))
+        ReadCursor(Arc::new(AtomicU64::new(NOTHING)))
     }
 }
 
-impl Reading {
+impl ReadCursor {
     fn begin(&self, request: &Append) {
         let first = request.prev_log_id.as_ref().map_or(0, |at| at.index + 1);
         // Later requests were read already, and may have to be read again.

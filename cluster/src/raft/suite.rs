@@ -73,3 +73,19 @@ impl StoreBuilder<TypeConfig, LogStore, Applier, TempDir> for Builder {
 async fn log_store_and_applier_pass_openrafts_suite() {
     Suite::test_all(Builder).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_read_for_a_follower_that_begins_in_purged_entries_leaves_no_gap() {
+    use super::types::{Entry, log_id};
+    use crate::ids::{LogPosition, NodeId, Offset, Term};
+    use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
+    let (_directory, mut store, _) = Builder.build().await.unwrap();
+    let at = |offset| log_id(LogPosition { term: Term(1), leader: NodeId(1), offset: Offset(offset) });
+    store
+        .blocking_append((0..9).map(|offset| Entry { log_id: at(offset), payload: openraft::EntryPayload::Blank }))
+        .await
+        .unwrap();
+    store.purge(at(4)).await.unwrap();
+    assert!(store.limited_get_log_entries(3, 9).await.unwrap().is_empty());
+    assert_eq!(store.limited_get_log_entries(5, 9).await.unwrap().len(), 4);
+}

@@ -11,7 +11,7 @@
 
 use super::calls::{CallLimits, Calls};
 use super::frame::{FailureReason, Frame, FrameError, FrameType, Payload, bytes_of};
-use super::handshake::{Hello, Welcome, greet, tell_life};
+use super::handshake::{Hello, LifeFrame, Welcome, greet, tell_life};
 use super::heard::Heard;
 use super::message::{CallError, Lane, LifeWatch, Pending, Request, Response};
 use super::reader::{FrameReader, ReadError, Received};
@@ -195,9 +195,12 @@ impl Run {
     /// Connects and then writes and reads until that fails.
     async fn talk(&self) -> Result<Infallible, End> {
         let Connection { shared, to, .. } = &*self.connection;
+        if !shared.handler.may_connect(*to) {
+            return Err(End::Connect(io::Error::other("this node is still starting")));
+        }
         let address = shared.directory.address(*to).ok_or(End::NoAddress)?;
         let (reader, writer, link) =
-            self.open(&address).await.inspect_err(|_| shared.directory.not_there(*to, &address))?;
+            self.open(&address).await.inspect_err(|_| shared.directory.note_unreachable(*to, &address))?;
         self.connected();
         // In random order, so that neither direction can starve the other.
         tokio::select! {
@@ -218,12 +221,12 @@ impl Run {
         if let Some(reason) = welcome.refusal(&hello) {
             return Err(End::Refused(reason));
         }
-        let link = self.meet(&welcome, &mut reader, &mut writer).await?;
+        let link = self.admit_life(&welcome, &mut reader, &mut writer).await?;
         Ok((reader, writer, link))
     }
 
     /// Exchanges lives, if both nodes can. Returns what ends the connection when the other node's life is over.
-    async fn meet<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    async fn admit_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         welcome: &Welcome,
         reader: &mut FrameReader<R>,
@@ -231,15 +234,21 @@ impl Run {
     ) -> Result<Option<LifeWatch>, End> {
         let Connection { shared, to, .. } = &*self.connection;
         let Some(own) = shared.handler.life().filter(|_| welcome.has_lives()) else { return Ok(None) };
-        let said = tell_life(reader, writer, own, &shared.limits, &shared.counters).await.map_err(End::Handshake)?;
+        let said =
+            tell_life(reader, writer, own.clone(), &shared.limits, &shared.counters).await.map_err(End::Handshake)?;
+        // The other node is told, too: an old copy may not know of this one, and never call it. What a stale node says does not count.
+        let met = shared.admit_life(*to, said.life, None);
+        let verdict = LifeFrame { life: own, refusal: met.as_ref().err().copied() }.frame(FrameType::Hello);
+        let written = write_frames(writer, vec![verdict], shared.limits.handshake_timeout, &shared.counters).await;
+        let link = met.map_err(|why| End::Refused(format!("it is not taken for node {to}: {why}")))?;
         if let Some(why) = said.refusal {
-            shared.handler.not_met(*to, why);
+            shared.handler.on_refused(*to, why);
             return Err(End::Refused(format!(
                 "it does not take this process for node {}: {why}",
                 shared.identity.node
             )));
         }
-        shared.meet(*to, said.life, None).map_err(|why| End::Refused(format!("it is not taken for node {to}: {why}")))
+        written.map(|()| link).map_err(|error| End::Handshake(error.into()))
     }
 
     async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, End> {

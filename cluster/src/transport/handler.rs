@@ -1,6 +1,6 @@
 //! What the transport needs from its user: the addresses of other nodes, and someone to take their requests.
 
-use super::message::{Lane, Life, LifeWatch, NotThisLife, Peer, Request};
+use super::message::{Lane, Life, LifeRefusal, LifeWatch, Peer, Request};
 use super::reply::Reply;
 use crate::ids::{ClusterId, NodeId};
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub trait Directory: Send + Sync + 'static {
     fn address(&self, node: NodeId) -> Option<String>;
 
     /// Called when a node was not reached at an address.
-    fn not_there(&self, _node: NodeId, _address: &str) {}
+    fn note_unreachable(&self, _node: NodeId, _address: &str) {}
 }
 
 /// Takes the requests of other nodes.
@@ -20,6 +20,11 @@ pub trait Handler: Send + Sync + 'static {
     /// answer at once, queue, or spawn a task. Answers may be given in any order.
     fn accept(&self, from: Peer, request: Request, reply: Reply);
 
+    /// Whether a connection to or from this node may be made now. Strangers are served regardless.
+    fn may_connect(&self, _node: NodeId) -> bool {
+        true
+    }
+
     /// The life that this node sends in handshakes. With `None`, no lives are exchanged.
     fn life(&self) -> Option<Life> {
         None
@@ -27,18 +32,18 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Called when a node says which life it is in, at each connection in either direction. `silent_for`: how long nothing came from it;
     /// `lane`: that on which it connects, `None` if this node does. The connection ends when the result is closed.
-    fn meet(
+    fn admit_life(
         &self,
         _node: NodeId,
         _life: Life,
         _silent_for: Option<Duration>,
         _lane: Option<Lane>,
-    ) -> Result<Option<LifeWatch>, NotThisLife> {
+    ) -> Result<Option<LifeWatch>, LifeRefusal> {
         Ok(None)
     }
 
     /// Called when another node refuses this node's life.
-    fn not_met(&self, _by: NodeId, _why: NotThisLife) {}
+    fn on_refused(&self, _by: NodeId, _why: LifeRefusal) {}
 
     /// Called when a node of another cluster took this one for a node of its own, and was refused.
     fn refused(&self, _cluster: ClusterId) {}

@@ -27,31 +27,26 @@
 //! | 8 | 8 | node | the answerer's node id |
 //! | 16 | 16 | cluster | the answerer's cluster id |
 //!
-//! In version 2, nodes then say which life they are in ([`Life`]), first the caller, then the answerer. The frames are of type 1 and 2
-//! again; all others are the same in both versions. The header:
-//!
-//! | offset | size | field | meaning |
-//! |---|---|---|---|
-//! | 0 | 8 | number | how many lives there were |
-//! | 8 | 8 | key | drawn for this life |
-//! | 16 | 8 | log | how far the node's log goes now |
-//! | 24 | 1 | verdict | of the answerer: 0 welcome, 1 an earlier life is not over, 2 a later one was seen; of the caller: 0 |
-//! | 25 | 7 | reserved | 0 |
+//! In version 2, three frames of the types 1, 2 and 1 follow: the caller's [`Life`], the answerer's with its verdict, and the caller's
+//! again with its own verdict. Each header is a [`LifeFrame`] in postcard. All other frames are the same in both versions.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType, Payload, VERSION};
 use super::limits::Limits;
-use super::message::{Identity, Lane, Life, NotThisLife, Peer};
+use super::message::{EARLIER_LIVES_MAX, Identity, Lane, Life, LifeRefusal, Peer};
 use super::reader::{FrameReader, ReadError, Received};
 use super::stats::Counters;
 use super::writer::write_frames;
 use crate::ids::{ClusterId, GroupId, NodeId};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 const HELLO_BYTES: usize = 40;
 const WELCOME_BYTES: usize = 32;
-const LIFE_BYTES: usize = 32;
+
+/// Limits of the frames with a life, in which a number takes up to ten bytes.
+const LIFE_LIMITS: FrameLimits = FrameLimits { header_bytes_max: 64 + 20 * EARLIER_LIVES_MAX, body_bytes_max: 0 };
 
 /// From this version on, nodes say which life they are in.
 const LIVES_VERSION: u8 = 2;
@@ -86,10 +81,10 @@ pub(super) enum Verdict {
 }
 
 /// The handshake frame with the sender's life, and its verdict on the receiver's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LifeSaid {
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LifeFrame {
     pub life: Life,
-    pub refusal: Option<NotThisLife>,
+    pub refusal: Option<LifeRefusal>,
 }
 
 /// Says hello on a new connection and waits for the answer.
@@ -117,8 +112,8 @@ pub(super) async fn tell_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     own: Life,
     limits: &Limits,
     counters: &Counters,
-) -> Result<LifeSaid, ReadError> {
-    let said = LifeSaid { life: own, refusal: None };
+) -> Result<LifeFrame, ReadError> {
+    let said = LifeFrame { life: own, refusal: None };
     write_frames(writer, vec![said.frame(FrameType::Hello)], limits.handshake_timeout, counters).await?;
     expect_life(reader, FrameType::Welcome, limits, counters).await
 }
@@ -129,8 +124,8 @@ pub(super) async fn expect_life<R: AsyncRead + Unpin>(
     frame: FrameType,
     limits: &Limits,
     counters: &Counters,
-) -> Result<LifeSaid, ReadError> {
-    Ok(LifeSaid::read(&next_frame(reader, limits, counters).await?, frame)?)
+) -> Result<LifeFrame, ReadError> {
+    Ok(LifeFrame::read(&next_frame(reader, LIFE_LIMITS, limits, counters).await?, frame)?)
 }
 
 /// Waits for the hello on a new connection.
@@ -139,16 +134,17 @@ pub(super) async fn expect_hello<R: AsyncRead + Unpin>(
     limits: &Limits,
     counters: &Counters,
 ) -> Result<Hello, ReadError> {
-    Ok(Hello::read(&next_frame(reader, limits, counters).await?)?)
+    Ok(Hello::read(&next_frame(reader, LIMITS, limits, counters).await?)?)
 }
 
 async fn next_frame<R: AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
+    sizes: FrameLimits,
     limits: &Limits,
     counters: &Counters,
 ) -> Result<Received, ReadError> {
     let time_limit = limits.handshake_timeout;
-    let received = timeout(time_limit, reader.next(LIMITS, time_limit)).await;
+    let received = timeout(time_limit, reader.next(sizes, time_limit)).await;
     let received = received.unwrap_or(Err(ReadError::Idle(time_limit)))?;
     counters.bytes_in.add(received.len());
     Ok(received)
@@ -283,30 +279,14 @@ impl Welcome {
     }
 }
 
-impl LifeSaid {
+impl LifeFrame {
     pub(super) fn frame(&self, frame: FrameType) -> Frame {
-        let mut header = BytesMut::with_capacity(LIFE_BYTES);
-        let Life { number, key, log } = self.life;
-        [number, key, log].into_iter().for_each(|field| header.put_u64_le(field));
-        let verdict = match self.refusal {
-            None => 0,
-            Some(NotThisLife::AlsoRuns) => 1,
-            Some(NotThisLife::Older) => 2,
-        };
-        header.put_slice(&[verdict, 0, 0, 0, 0, 0, 0, 0]);
-        control_frame(frame, header.freeze())
+        control_frame(frame, postcard::to_allocvec(self).expect("plain data encodes into memory").into())
     }
 
-    pub(super) fn read(received: &Received, frame: FrameType) -> Result<LifeSaid, FrameError> {
-        let mut header = control_header(received, frame, LIFE_BYTES)?;
-        let life = Life { number: header.get_u64_le(), key: header.get_u64_le(), log: header.get_u64_le() };
-        let refusal = match header.get_u64_le() {
-            0 => None,
-            1 => Some(NotThisLife::AlsoRuns),
-            2 => Some(NotThisLife::Older),
-            _ => return Err(FrameError::Handshake),
-        };
-        Ok(LifeSaid { life, refusal })
+    pub(super) fn read(received: &Received, frame: FrameType) -> Result<LifeFrame, FrameError> {
+        postcard::from_bytes(&control_header(received, frame, received.header.len())?)
+            .map_err(|_| FrameError::Handshake)
     }
 }
 
@@ -388,10 +368,10 @@ mod tests {
 
         #[test]
         fn a_life_survives_the_wire(number: u64, key: u64, log: u64, verdict in 0..3_usize) {
-            let refusal = [None, Some(NotThisLife::AlsoRuns), Some(NotThisLife::Older)][verdict];
-            let said = LifeSaid { life: Life { number, key, log }, refusal };
+            let refusal = [None, Some(LifeRefusal::AlsoRuns), Some(LifeRefusal::Older)][verdict];
+            let said = LifeFrame { life: Life { number, key, log, earlier: vec![(log, key)] }, refusal };
             let frame = received(said.frame(FrameType::Welcome));
-            prop_assert_eq!(LifeSaid::read(&frame, FrameType::Welcome), Ok(said));
+            prop_assert_eq!(LifeFrame::read(&frame, FrameType::Welcome), Ok(said));
         }
 
         #[test]

@@ -20,7 +20,7 @@ pub struct Identity {
 }
 
 /// One incarnation of a node: from the start of its process to its end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life {
     /// How many lives there were in this directory, this one included.
     pub number: u64,
@@ -28,11 +28,16 @@ pub struct Life {
     pub key: u64,
     /// How far the node's log goes when it says this: a number that only grows.
     pub log: u64,
+    /// The lives before it, the latest first: the key of each, and how far the log went at its end.
+    pub earlier: Vec<(u64, u64)>,
 }
 
+/// Most earlier lives that are told.
+pub const EARLIER_LIVES_MAX: usize = 32;
+
 /// Why a node refuses another node's life.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum NotThisLife {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum LifeRefusal {
     /// An earlier life is not over yet, as far as is known. That may end.
     #[error("another process runs as the same node")]
     AlsoRuns,

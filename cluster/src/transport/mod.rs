@@ -33,7 +33,9 @@ mod writer;
 pub use frame::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 pub use handler::{Directory, Handler};
 pub use limits::Limits;
-pub use message::{CallError, Identity, Lane, Life, LifeWatch, NotThisLife, Peer, Pending, Request, Response};
+pub use message::{
+    CallError, EARLIER_LIVES_MAX, Identity, Lane, Life, LifeRefusal, LifeWatch, Peer, Pending, Request, Response,
+};
 pub use reply::Reply;
 pub use stats::TransportStats;
 pub use stranger::call_stranger;

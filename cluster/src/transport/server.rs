@@ -4,7 +4,7 @@
 //! peer's socket then fills up and slows it down.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
-use super::handshake::{Hello, LifeSaid, Verdict, Welcome, expect_hello, expect_life};
+use super::handshake::{Hello, LifeFrame, Verdict, Welcome, expect_hello, expect_life};
 use super::heard::Heard;
 use super::message::{Lane, LifeWatch, Peer, Request};
 use super::reader::{FrameReader, ReadError, Received};
@@ -117,7 +117,7 @@ impl Server {
             }
         };
         let Some(node) = self.admit(&hello, address, &mut writer).await else { return };
-        let Some(link) = self.meet(&hello, address, &mut reader, &mut writer).await else { return };
+        let Some(link) = self.admit_life(&hello, address, &mut reader, &mut writer).await else { return };
         let peer = hello.peer();
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
@@ -148,6 +148,11 @@ impl Server {
         if let (Verdict::OtherCluster, Hello::Node { identity, .. }) = (verdict, hello) {
             handler.refused(identity.cluster);
         }
+        if let (Verdict::Welcome, Hello::Node { identity, .. }) = (verdict, hello)
+            && !handler.may_connect(identity.node)
+        {
+            return None;
+        }
         let mut permit = None;
         if verdict == Verdict::Welcome && matches!(hello, Hello::Node { .. }) {
             permit = self.connections.clone().try_acquire_owned().ok();
@@ -169,7 +174,7 @@ impl Server {
     }
 
     /// Exchanges lives, if both nodes can. `None` if the connection is refused, otherwise what ends it when that life is over.
-    async fn meet<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    async fn admit_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         hello: &Hello,
         address: &str,
@@ -188,12 +193,16 @@ impl Server {
                 return None;
             }
         };
-        let met = self.shared.meet(identity.node, said.life, Some(*lane));
-        let answer = LifeSaid { life: own, refusal: met.as_ref().err().copied() };
+        let met = self.shared.admit_life(identity.node, said.life, Some(*lane));
+        let answer = LifeFrame { life: own, refusal: met.as_ref().err().copied() };
         let written = write_frames(writer, vec![answer.frame(FrameType::Welcome)], limits.handshake_timeout, counters);
         let written = written.await;
         match met {
-            Ok(link) => written.ok().map(|()| link),
+            Ok(link) => {
+                written.ok()?;
+                let refusal = expect_life(reader, FrameType::Hello, limits, counters).await.ok()?.refusal;
+                refusal.inspect(|why| handler.on_refused(identity.node, *why)).is_none().then_some(link)
+            }
             Err(why) => {
                 counters.connections_refused.add(1);
                 self.log_once(format!("{identity:?} {why:?}"), || {

@@ -3,7 +3,7 @@
 use super::handler::{Directory, Handler};
 use super::heard::HeardNodes;
 use super::limits::Limits;
-use super::message::{Identity, Lane, Life, LifeWatch, NotThisLife};
+use super::message::{Identity, Lane, Life, LifeRefusal, LifeWatch};
 use super::reader::Buffers;
 use super::stats::Counters;
 use crate::environment::Environment;
@@ -45,8 +45,8 @@ impl Shared {
 
 impl Shared {
     /// Another node has said which life it is in.
-    pub fn meet(&self, node: NodeId, life: Life, lane: Option<Lane>) -> Result<Option<LifeWatch>, NotThisLife> {
-        self.handler.meet(node, life, self.heard.last(node).map(|last| last.elapsed()), lane)
+    pub fn admit_life(&self, node: NodeId, life: Life, lane: Option<Lane>) -> Result<Option<LifeWatch>, LifeRefusal> {
+        self.handler.admit_life(node, life, self.heard.last(node).map(|last| last.elapsed()), lane)
     }
 }
 

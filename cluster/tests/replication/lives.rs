@@ -18,7 +18,7 @@ pub fn copy(from: &Path, to: &Path) {
 }
 
 fn refusal(place: &Place) -> String {
-    let Err(Error::Stopped(reason)) = place.try_start().map(|_| ()) else { panic!("the node must not start") };
+    let Err(Error::Stale(reason)) = place.try_start().map(|_| ()) else { panic!("the node must not start") };
     reason
 }
 
@@ -37,15 +37,33 @@ pub fn append_until_reported(node: &Node) -> usize {
 
 #[test]
 fn an_older_copy_of_a_directory_takes_nothing_back() {
-    let (places, mut nodes) = three_nodes();
+    older_directory_takes_nothing_back(copy, |_| {});
+}
+
+#[test]
+fn a_snapshot_of_a_machine_takes_nothing_back_where_nodes_wait_for_all() {
+    older_directory_takes_nothing_back(snapshot, |config| config.wait_for_all = Duration::from_secs(60));
+}
+
+/// A copy that cannot be told from the original, like that of a whole disk. The node replaces these files, so links keep them.
+fn snapshot(from: &Path, to: &Path) {
+    copy(from, to);
+    for name in ["life", "lives"] {
+        std::fs::remove_file(to.join(name)).unwrap();
+        std::fs::hard_link(from.join(name), to.join(name)).unwrap();
+    }
+}
+
+fn older_directory_takes_nothing_back(copy: fn(&Path, &Path), configure: fn(&mut cluster::Config)) {
+    let (mut places, mut nodes) = three_nodes();
     (0..20).for_each(|number| drop(nodes[0].append(0, number).unwrap()));
     nodes.pop().unwrap().shut_down();
     let backup = tempfile::tempdir().unwrap();
     copy(places[2].path(), backup.path());
-    nodes.push(places[2].start());
-    fully_replicated(&nodes[0], 3);
-    // The first and the third node ack what the second one never gets.
+    // The first and the third node ack what the second one never gets, in a life that it never sees.
     nodes.remove(1).kill();
+    nodes.push(places[2].start());
+    places[2].configure = configure;
     (20..120).for_each(|number| drop(nodes[0].append(0, number).unwrap()));
     nodes.into_iter().for_each(Node::shut_down);
     std::fs::remove_dir_all(places[2].path()).unwrap();
@@ -145,4 +163,35 @@ fn a_cluster_whose_directories_were_all_copied_goes_on() {
     let nodes = start_all(&places);
     nodes[1].append(0, 2).unwrap();
     agree(&nodes.iter().collect::<Vec<_>>());
+}
+
+#[test]
+fn copies_at_new_addresses_find_each_other_through_one_of_them() {
+    let (places, nodes) = three_nodes();
+    nodes.into_iter().for_each(Node::shut_down);
+    let first = Place::new(&[]);
+    let moved = [Place::new(&[&first]), Place::new(&[&first]), first];
+    places.iter().zip(&moved).for_each(|(from, to)| copy(from.path(), to.path()));
+    let nodes = start_all(&moved);
+    nodes[1].append(0, 1).unwrap();
+    agree(&nodes.iter().collect::<Vec<_>>());
+}
+
+#[test]
+fn a_copy_from_before_others_joined_is_refused_each_time_and_leaves_the_true_directory_welcome() {
+    let first = Place::new(&[]);
+    first.start().shut_down();
+    let others = [Place::new(&[&first]), Place::new(&[&first])];
+    let old = Place::new(&[&others[0]]);
+    copy(first.path(), old.path());
+    let (founder, nodes) = (first.start(), start_all(&others));
+    fully_replicated(&founder, 3);
+    founder.shut_down();
+    assert!(refusal(&old).contains("newer data"));
+    // As in a backup of the first release.
+    ["life", "lives"].iter().for_each(|name| std::fs::remove_file(old.path().join(name)).unwrap());
+    (0..3).for_each(|_| assert!(refusal(&old).contains("newer data")));
+    let founder = first.start();
+    founder.append(0, 1).unwrap();
+    agree(&[&founder, &nodes[0], &nodes[1]]);
 }

@@ -528,10 +528,6 @@ fn a_copy_that_announced_itself_does_not_keep_the_node_from_being_found() {
 fn a_fresh_node_takes_the_place_of_a_dead_one_at_once() {
     let (places, mut nodes) = three_nodes();
     nodes.pop().unwrap().kill();
-    eventually("the node is missed", || {
-        let alive = nodes[0].cluster.status().nodes.iter().filter(|node| node.alive).count();
-        if alive == 2 { Ok(()) } else { Err(alive) }
-    });
     let fresh = Place::new(&[&places[0]]);
     nodes.push(fresh.start());
     holds(&nodes[2], 6);

@@ -114,7 +114,7 @@ impl World {
                 let (runs_ms, stops_ms) = (runs_ms.max(10), stops_ms.max(10));
                 self.follow_up(FollowUp::Throttle { node, is_stopped: false, runs_ms, stops_ms, until_ms });
             }
-            _ => {}
+            _ => unreachable!("{fault:?} is of another kind"),
         }
     }
 
@@ -136,7 +136,7 @@ impl World {
                 self.node(node).hardware.pace.set_extra_ms(extra_ms);
                 self.later(ms, FollowUp::RestoreDiskSpeed(node));
             }
-            _ => {}
+            _ => unreachable!("{fault:?} is of another kind"),
         }
     }
 
@@ -182,7 +182,7 @@ impl World {
                 self.note_split_leaders(&links);
                 self.follow_up(FollowUp::Flap { links, is_cut: false, every_ms: every_ms.max(10), until_ms });
             }
-            _ => {}
+            _ => unreachable!("{fault:?} is of another kind"),
         }
     }
 

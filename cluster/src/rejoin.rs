@@ -1,0 +1,112 @@
+//! Before a restarted node talks to the others as a member, it asks them whether it may: whether its directory is the newest that they
+//! have seen, and no other process runs as this node.
+//!
+//! It asks as a stranger, and nobody notes its life. So a wrong copy can be started any number of times, and neither harms the right
+//! directory nor comes nearer to being taken for it.
+
+use crate::error::Error;
+use crate::ids::NodeId;
+use crate::membership::command::Standing;
+use crate::membership::join::{self, Answer, Ask};
+use crate::node::Node;
+use crate::requests::RequestHandler;
+use crate::transport::Life;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How long each node may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Time between two rounds of questions.
+const ROUND_PAUSE: Duration = Duration::from_millis(250);
+
+/// A copy may be from before others joined. It listens for so long, in which each member that runs calls it several times.
+const COPY_LISTENS: Duration = Duration::from_secs(2);
+
+/// What the others have said so far.
+#[derive(Default)]
+struct Answers {
+    /// The members that anybody knows of.
+    members: BTreeSet<NodeId>,
+    /// Where any of them may be.
+    addresses: BTreeSet<String>,
+    /// Nodes that have agreed or have left, and this one.
+    settled: BTreeSet<NodeId>,
+}
+
+/// Returns once this node may begin `life`. An error if another node refuses it.
+///
+/// A copied directory waits for all members. A majority would not do: the one node that knows better may be the one that is missing.
+/// Any other waits for them as long as `wait_for_all` says, and asks at least once.
+pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_copy: bool) -> Result<(), Error> {
+    let (config, begun) = (node.config(), Instant::now());
+    let (wait_min, wait_max) = match (config.is_restored, is_copy) {
+        (true, _) => (Duration::ZERO, Duration::ZERO),
+        (false, true) => (COPY_LISTENS, Duration::MAX),
+        (false, false) => (Duration::ZERO, config.wait_for_all),
+    };
+    let question = Ask::Rejoin { cluster: node.cluster, id: node.id(), address: node.address.cluster.clone(), life };
+    let mut answers = Answers { addresses: config.join.iter().cloned().collect(), ..Answers::default() };
+    answers.settled.insert(node.id());
+    let mut last_logged = None;
+    loop {
+        answers.note(node.known_nodes());
+        let is_refused = answers.round(node, requests, &question).await?;
+        answers.members.extend(requests.callers());
+        let missing: Vec<String> = answers.members.difference(&answers.settled).map(NodeId::to_string).collect();
+        if !is_refused && begun.elapsed() >= if missing.is_empty() { wait_min } else { wait_max } {
+            return Ok(());
+        }
+        if !is_refused && !missing.is_empty() && last_logged.as_ref() != Some(&missing) {
+            let reason = format!(
+                "{}, and node {} has not said yet whether this node has run since. If that node has moved, name it with --join; if it \
+                 is lost or of version 0.1.0, and this directory is the newest, start with --restored",
+                if is_copy { "its data directory was copied or restored" } else { "wait_for_all is set" },
+                missing.join(", ")
+            );
+            node.host().starting(&reason);
+            tracing::warn!(%reason, "this node waits");
+            last_logged = Some(missing);
+        }
+        sleep(ROUND_PAUSE).await;
+    }
+}
+
+impl Answers {
+    fn note(&mut self, nodes: Vec<(NodeId, Standing, String)>) {
+        for (id, standing, address) in nodes {
+            self.members.insert(id);
+            if standing == Standing::Left {
+                self.settled.insert(id);
+            } else if !self.settled.contains(&id) {
+                self.addresses.insert(address);
+            }
+        }
+    }
+
+    /// Asks at all addresses. Returns whether a node refuses this one for now.
+    async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &Ask) -> Result<bool, Error> {
+        let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
+        let answers = addresses.iter().map(|address| join::ask(node.environment(), address, question, ANSWER_TIMEOUT));
+        let mut is_refused = false;
+        for (address, answer) in addresses.iter().zip(join_all(answers).await) {
+            match answer {
+                // Those that have agreed are asked again, because they may have learned where the others are, or that one has left.
+                Ok((other, Answer::MayRejoin(nodes))) => {
+                    node.machine.note_address(other.node, address);
+                    self.settled.insert(other.node);
+                    self.note(nodes);
+                }
+                Ok((other, Answer::MayNotRejoin(why))) => {
+                    requests.note_refusal(node.id(), other.node, why).map_err(Error::Stale)?;
+                    is_refused = true;
+                }
+                // Among them nodes of a version that knows no lives, which cannot vouch for a copy.
+                _ => {}
+            }
+        }
+        Ok(is_refused)
+    }
+}
