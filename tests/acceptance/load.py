@@ -21,14 +21,14 @@ def post(url, producer, sequence, timeout):
 
 
 class Load(threading.Thread):
-    def __init__(self, urls):
+    def __init__(self, urls, pause=0):
         super().__init__(daemon=True)
-        self.urls, self.producer = urls, f"failover-{uuid.uuid4()}"
+        self.urls, self.pause, self.producer = urls, pause, f"failover-{uuid.uuid4()}"
         self.acked, self.times, self.stopped = 0, [], threading.Event()
 
     def run(self):
         turn = 0
-        while not self.stopped.is_set():
+        while not self.stopped.wait(self.pause):
             begun = time.monotonic()
             while not post(self.urls[turn % len(self.urls)], self.producer, self.acked, 3):
                 turn += 1

@@ -1,6 +1,7 @@
 """The faults. Each begins, lasts for a while, and ends."""
 import os
 import signal
+import subprocess
 
 
 class Fault:
@@ -77,6 +78,16 @@ class FullDisk(Fault):
 
     def end(self):
         self.machine.empty_disk()
+
+
+class HangingDisk(Fault):
+    """Every write to the node's disk waits."""
+
+    def begin(self):
+        subprocess.run(["fsfreeze", "--freeze", self.machine.mount_point], check=True)
+
+    def end(self):
+        subprocess.run(["fsfreeze", "--unfreeze", self.machine.mount_point], check=True)
 
 
 class Split(Fault):

@@ -27,19 +27,24 @@ CLIENTS = 254
 SERVES_AGAIN_SECONDS = 120
 
 
-def main():
-    options = parse()
+def isolate():
+    """Goes on in namespaces of its own, or ends the script if that cannot be."""
     missing = what_is_missing()
     if missing:
         say(f"SKIPPED: the chaos run needs {missing}")
-        return 0
+        sys.exit(0)
     if not os.path.exists(BINARY):
         say(f"there is no {BINARY}: build it, or name another with HOURMARK_BINARY")
-        return 1
+        sys.exit(1)
     if os.environ.get("HOURMARK_CHAOS") != "inside":
         # Separate mounts and a separate network, which end with this process.
         os.environ["HOURMARK_CHAOS"] = "inside"
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv])
+
+
+def main():
+    options = parse()
+    isolate()
     directory = tempfile.mkdtemp(prefix="hourmark-chaos-")
     history = run(options, directory)
     for violation in history.violations[:20]:

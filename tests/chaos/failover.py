@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Measures how long writes pause when the node that leads most partitions is lost: killed, stopped, split off, or its disk hangs.
+
+    tests/chaos/failover.py [--rounds 5]
+
+A client posts one small request after the other to the other nodes in turn, with events for all partitions and safe retries. The time is
+measured from the fault until a request that began after it is acked. In the end every acked event must be counted once. Exits with 1 if
+a way takes more than 1.5 s at the median, or 2 s once. Needs what run.py needs, and `fsfreeze`.
+"""
+import argparse
+import json
+import os
+import random
+import statistics
+import sys
+import tempfile
+import time
+
+import faults
+import machines
+import network
+import run
+from load import Load, count_all
+
+
+def leader(cluster: machines.Cluster) -> machines.Machine:
+    _, body = cluster.ask("/v1/cluster")
+    most = statistics.mode(partition["leader"] for partition in body["partitions"])
+    name = next(node["name"] for node in body["nodes"] if node["id"] == most)
+    return next(node for node in cluster.nodes if f"node-{node.number}" == name)
+
+
+def pause(cluster: machines.Cluster, load: Load, fault: faults.Fault) -> float:
+    fault.machine = leader(cluster)
+    load.urls = [node.url for node in cluster.nodes if node is not fault.machine]
+    # Then no request is under way at the node that is lost.
+    wait_for_ack(load, time.monotonic())
+    fault.begin()
+    try:
+        struck = time.monotonic()
+        return wait_for_ack(load, struck) - struck
+    finally:
+        fault.end()
+
+
+def wait_for_ack(load: Load, since: float) -> float:
+    """When the first request that began after `since` was acked."""
+    while not load.times or load.times[-1][0] <= since:
+        if time.monotonic() > since + 30:
+            raise SystemExit("no request was acked for 30 s")
+        time.sleep(0.01)
+    return next(acked for begun, acked in load.times if begun > since)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rounds", type=int, default=5)
+    rounds = parser.parse_args().rounds
+    run.isolate()
+    devices = {run.CLIENTS: network.open_tun(run.CLIENTS)}
+    cluster = machines.Cluster(3, tempfile.mkdtemp(prefix="hourmark-failover-"), [])
+    net = network.Network(devices | {machine.number: machine.namespace.device for machine in cluster.nodes}, 1)
+    is_met = True
+    with cluster:
+        load = Load(cluster.urls)
+        load.start()
+        for kind in (faults.Kill, faults.Pause, faults.Split, faults.HangingDisk):
+            pauses = []
+            for _ in range(rounds):
+                # The node that was lost before has to catch up: it is needed for the next majority.
+                time.sleep(4)
+                cluster.wait_whole()
+                pauses.append(round(pause(cluster, load, kind(cluster, net, random.Random())), 2))
+                count_all(cluster, at_least=load.acked)
+            print(json.dumps({"fault": kind.__name__, "median_s": statistics.median(pauses), "pauses_s": pauses}), flush=True)
+            is_met &= statistics.median(pauses) <= 1.5 and max(pauses) <= 2
+        load.stop()
+        count_all(cluster, exactly=load.acked)
+        cluster.digests_agree()
+    for machine in cluster.nodes:
+        os.remove(machine.image)
+    return 0 if is_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
