@@ -4,8 +4,9 @@
 
 mod cli;
 
-/// musl's own allocator is slow when several threads allocate.
-#[cfg(target_env = "musl")]
+/// musl's own allocator is slow when several threads allocate. glibc's keeps what each thread has freed, which takes half as much
+/// memory again during an import.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

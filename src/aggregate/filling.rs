@@ -5,7 +5,7 @@ use super::imports::Imports;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::domain::{AppId, Hour};
-use crate::format::{self, Checkpoint, DELTA_RATIO, Entry, EventsEntry, Quarantined};
+use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EventsEntry, Quarantined};
 use bytes::Bytes;
 use cluster::{Committed, HISTORY, Offset, Payload};
 use std::collections::VecDeque;
@@ -86,7 +86,8 @@ impl Filling {
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
         let read = match Entry::checkpoint(&payload) {
-            Some(checkpoint) => Checkpoint::check(checkpoint).map(|()| None),
+            // It has no events to fold, so its deltas need not be read.
+            Some(checkpoint) => CheckpointReader::new(checkpoint).map(|_| None),
             None => EventsEntry::decode(&payload).map(Some),
         };
         let events = match read {

@@ -184,7 +184,8 @@ impl Windows {
 fn encoded_bytes(delta: &Rollup) -> usize {
     match delta.values() {
         Values::Exact(values) if values.is_empty() => 0,
-        Values::Exact(values) => 24 + 6 * values.len(),
+        // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
+        Values::Exact(values) => 64 + 6 * values.len(),
         // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
         Values::Sketch(sketch) => 32 + 3 * sketch.width(),
     }

@@ -136,7 +136,7 @@ impl Encoded<'_> {
             return Err(reader.invalid("scale"));
         }
         let revision = reader.varint()?;
-        let rollup = rollup::take_in(&mut reader, 10u64.pow(scale.into()))?;
+        let rollup = rollup::take_in(&mut reader, scale)?;
         reader.end()?;
         Ok(StoredRollup { revision, rollup })
     }
@@ -154,7 +154,7 @@ impl Unpacked {
         let (start, scale) = (self.bytes.len(), scale_of(stored.rollup.values()));
         self.bytes.push(scale);
         put_varint(&mut self.bytes, u128::from(stored.revision));
-        rollup::put_in(&mut self.bytes, &stored.rollup, 10u64.pow(scale.into()));
+        rollup::put_in(&mut self.bytes, &stored.rollup, scale);
         self.note(hour, start);
     }
 
@@ -215,11 +215,14 @@ impl Unpacked {
 /// The largest scale at which all exact values are whole numbers. Few clocks measure nanoseconds.
 fn scale_of(values: &Values) -> u8 {
     let Values::Exact(values) = values else { return 0 };
-    let (mut scale, mut unit) = (SCALE_MAX, 10u64.pow(SCALE_MAX.into()));
+    let mut scale = SCALE_MAX;
     for value in values {
-        while !value.is_multiple_of(unit) {
-            (scale, unit) = (scale - 1, unit / 10);
+        // Dividing by a constant is a multiplication; by a variable it takes many times as long.
+        let (mut rest, mut zeros) = (*value, 0);
+        while zeros < scale && rest.is_multiple_of(10) {
+            (rest, zeros) = (rest / 10, zeros + 1);
         }
+        scale = zeros;
     }
     scale
 }

@@ -150,13 +150,6 @@ impl Checkpoint {
         Ok(Checkpoint { deltas, ..reader.finish()? })
     }
 
-    /// Checks that it can be read, without keeping its deltas.
-    pub fn check(bytes: &[u8]) -> Result<(), Error> {
-        let mut reader = CheckpointReader::new(bytes)?;
-        while reader.next_delta()?.is_some() {}
-        reader.finish().map(drop)
-    }
-
     /// Reads what comes before the deltas. Returns it with a reader of the rest.
     fn open(bytes: &[u8]) -> Result<(Checkpoint, Reader<'_>), Error> {
         let mut reader = codec::open(LAYOUT, VERSION, bytes)?;

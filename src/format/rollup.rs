@@ -60,12 +60,11 @@ fn bytes_about(values: &Values) -> usize {
 
 /// Appends a rollup.
 pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
-    put_in(out, rollup, 1);
+    put_in(out, rollup, 0);
 }
 
-/// Like [`put`], with exact values in units of `unit_ns`, which must divide them.
-#[inline(always)]
-pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, unit_ns: u64) {
+/// Like [`put`], with exact values in units of 10^`scale` ns, which must divide them.
+pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
     out.push(u8::from(matches!(rollup.values(), Values::Sketch(_))));
     put_varint(out, u128::from(rollup.late()));
     match rollup.values() {
@@ -73,7 +72,7 @@ pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, unit_ns: u64) {
             put_varint(out, values.len() as u128);
             let mut before = 0;
             for value in values {
-                put_varint(out, u128::from((value - before) / unit_ns));
+                put_varint(out, u128::from((0..scale).fold(value - before, |rest, _| rest / 10)));
                 before = *value;
             }
         }
@@ -95,14 +94,14 @@ pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, unit_ns: u64) {
 
 /// Reads a rollup and checks that its numbers are consistent.
 pub fn take(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
-    take_in(reader, 1)
+    take_in(reader, 0)
 }
 
 /// Reads what [`put_in`] wrote.
-pub(super) fn take_in(reader: &mut Reader<'_>, unit_ns: u64) -> Result<Rollup, Error> {
+pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Error> {
     let (kind, late) = (reader.byte()?, reader.varint()?);
     let rollup = match kind {
-        0 => Rollup::of_exact(late, take_exact(reader, unit_ns)?),
+        0 => Rollup::of_exact(late, take_exact(reader, 10u64.pow(scale.into()))?),
         1 => {
             let sum_ns = reader.varint_128()?;
             let (min, max) = (ResponseTime(reader.varint()?), ResponseTime(reader.varint()?));

@@ -10,6 +10,11 @@ use std::ops::{Bound, Range};
 /// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
 const READ_ROWS_MAX: usize = 1024;
 
+/// With more rows than this for each app, they are history. That seldom changes again, so keeping it saves no writes.
+const HISTORY_ROWS: usize = 8;
+/// So its bytes count this many times, and it is written out and forgotten sooner.
+const HISTORY_WEIGHT: usize = 3;
+
 /// Rows of one app, ascending by hour.
 pub type AppRows = (AppId, Vec<(Hour, RecentRow)>);
 
@@ -168,7 +173,12 @@ impl Recent {
 
     /// The rows that changed since the last [`Recent::take`].
     pub fn dirty(&self) -> Amount {
-        Amount { rows: self.dirty.rows + self.quarantined.len(), ..self.dirty }
+        Amount { rows: self.dirty.rows + self.quarantined.len(), ..self.weighted(self.dirty) }
+    }
+
+    fn weighted(&self, amount: Amount) -> Amount {
+        let is_history = amount.rows > HISTORY_ROWS * self.apps.len();
+        Amount { bytes: amount.bytes * if is_history { HISTORY_WEIGHT } else { 1 }, ..amount }
     }
 
     /// All rows whose newest value may not be in the row store yet.
@@ -196,7 +206,7 @@ impl Recent {
     /// they are less than `share`: they are likely to change again soon.
     pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
         let written = std::mem::take(&mut self.writing);
-        let keeps_written = share.is_none_or(|share| !written.reaches(share));
+        let keeps_written = share.is_none_or(|share| !self.weighted(written).reaches(share));
         self.apps.retain(|_, rows| {
             rows.retain_mut(|kept| {
                 let was_written = std::mem::take(&mut kept.is_writing);

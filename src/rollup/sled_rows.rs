@@ -34,8 +34,8 @@ const READ_ATTEMPTS_MAX: u32 = 8;
 const STEP_ROWS: usize = 1024;
 /// A row counts as one more for each this many bytes, in the size of a batch and as an access to the cache.
 const ROW_BYTES: usize = 512;
-/// A store is replaced by a copy if its file is this many times as large as its rows. Half of that is usual.
-const WASTE_FACTOR: u64 = 5;
+/// A store is replaced by a copy if its file is this many times as large as its rows. Two to three times is usual.
+const WASTE_FACTOR: u64 = 4;
 /// Less waste than this is not worth a copy.
 const WASTE_BYTES_MIN: u64 = 32 << 20;
 /// A key after all others.
