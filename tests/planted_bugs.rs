@@ -10,6 +10,9 @@ use std::thread;
 /// the simulator, which move a finding to another seed.
 const SEEDS: u64 = 200;
 
+/// Seeds that find a rare bug, and are tried first to save minutes.
+const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 67), ("hands-over-blindly", 10), ("answers-again", 6)];
+
 /// A bug, the scenario in which it shows soonest, and the invariant that must find it.
 const BUGS: &[(&str, &str, &str)] = &[
     ("ack-before-commit", "split-and-crash", "receipts-stable"),
@@ -40,7 +43,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("lost-acks", "poison-entry", "conserved"),
     ("never-purges", "follower-away", "bounded"),
     ("waits-for-silent", "leader-lost", "writes-go-on"),
-    ("hands-over-blindly", "leader-lost", "writes-go-on"),
+    ("hands-over-blindly", "lost-while-balancing", "writes-go-on"),
     ("takes-old-copies", "old-copy", "stays-up"),
     ("forgets-addresses", "all-moved", "serves-again"),
     ("ticks-go-on", "disk-hangs", "serves-again"),
@@ -63,7 +66,8 @@ fn every_planted_bug_is_found_by_an_invariant() {
     let next = || bugs.lock().unwrap().next();
     let hunt = || {
         while let Some((bug, scenario, invariant)) = next() {
-            let found = (1..=SEEDS).find(|seed| broken(scenario, *seed, bug).as_deref() == Some(invariant));
+            let likely = LIKELY_SEEDS.iter().filter(|(rare, _)| rare == bug).map(|(_, seed)| *seed);
+            let found = likely.chain(1..=SEEDS).find(|seed| broken(scenario, *seed, bug).as_deref() == Some(invariant));
             let Some(seed) = found else { panic!("{bug}: {SEEDS} seeds of {scenario} do not break {invariant}") };
             println!("{bug}: {invariant} of {scenario}, seed {seed}");
         }

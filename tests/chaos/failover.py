@@ -3,8 +3,8 @@
 
     tests/chaos/failover.py [--rounds 5]
 
-A client posts one small request after the other to the other nodes in turn, with events for all partitions and safe retries. The time is
-measured from the fault until a request that began after it is acked. In the end every acked event must be counted once. Exits with 1 if
+A client posts one small request after the other to the other nodes in turn, with events for all partitions and safe retries. The pause is
+the longest that a request waits in the four seconds after the fault. In the end every acked event must be counted once. Exits with 1 if
 a way takes more than 1.5 s at the median, or 2 s once. Needs what run.py needs, and `fsfreeze`.
 """
 import argparse
@@ -22,6 +22,8 @@ import network
 import run
 from load import Load, count_all
 
+FAULT_SECONDS = 4
+
 
 def leader(cluster: machines.Cluster) -> machines.Machine:
     _, body = cluster.ask("/v1/cluster")
@@ -38,18 +40,18 @@ def pause(cluster: machines.Cluster, load: Load, fault: faults.Fault) -> float:
     fault.begin()
     try:
         struck = time.monotonic()
-        return wait_for_ack(load, struck) - struck
+        wait_for_ack(load, struck + FAULT_SECONDS)
+        return max(acked - begun for begun, acked in load.times if acked > struck)
     finally:
         fault.end()
 
 
-def wait_for_ack(load: Load, since: float) -> float:
-    """When the first request that began after `since` was acked."""
+def wait_for_ack(load: Load, since: float) -> None:
+    """Waits until a request that began after `since` is acked."""
     while not load.times or load.times[-1][0] <= since:
         if time.monotonic() > since + 30:
             raise SystemExit("no request was acked for 30 s")
         time.sleep(0.01)
-    return next(acked for begun, acked in load.times if begun > since)
 
 
 def main() -> int:

@@ -41,6 +41,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: processes::leader_lost,
     },
     Scenario {
+        name: "lost-while-balancing",
+        about: "a node is cut off while leaders are spread over a new cluster: nothing is handed over to it",
+        plan: network::lost_while_balancing,
+    },
+    Scenario {
         name: "leader-isolated",
         about: "leaders are cut off from everyone, one after the other",
         plan: network::leader_isolated,
