@@ -42,8 +42,8 @@ fn the_log_stays_within_its_bound_beside_a_slow_follower() {
     });
     let nodes = start(&places);
     let leader = nodes.iter().position(|node| node.leads(0)).unwrap();
-    // It could not catch up before this test gives up.
-    places[(leader + 1) % 3].pace.store(MIB, Ordering::Relaxed);
+    // Too slow to catch up, but quick enough that its stream never times out.
+    places[(leader + 1) % 3].pace.store(6 * MIB, Ordering::Relaxed);
     let append = |number: u64| {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(20);
         let appends = (0..16).map(|at| nodes[leader].cluster.append(PartitionId(0), large(number * 16 + at), deadline));
@@ -53,8 +53,8 @@ fn the_log_stays_within_its_bound_beside_a_slow_follower() {
             node.cluster.replica(PartitionId(0)).unwrap().durable_moved();
         }
     };
-    (0..50).for_each(append);
-    let mut number = 50;
+    (0..150).for_each(append);
+    let mut number = 150;
     eventually("the log shrinks while more comes", || {
         append(number);
         number += 1;
@@ -85,6 +85,12 @@ fn a_slow_node_that_comes_back_does_not_disturb_the_others() {
         if led.iter().sum::<usize>() == 3 && !led.contains(&0) { Ok(()) } else { Err(led) }
     });
     places[2].pace.store(20 * MIB, Ordering::Relaxed);
+    // It has missed few entries, but many bytes.
+    for number in 0..150 {
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(20);
+        let payload = Bytes::from(large(number).repeat(10));
+        nodes[0].block_on(nodes[0].cluster.append(PartitionId(number as u16 % 3), payload, deadline)).unwrap();
+    }
     let writers = [0, 1, 2].map(|partition| {
         let cluster = nodes[0].cluster.clone();
         nodes[0].spawn(async move {
