@@ -86,8 +86,7 @@ impl Filling {
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
         let read = match Entry::checkpoint(&payload) {
-            // It has no events to fold, so its deltas need not be read.
-            Some(checkpoint) => CheckpointReader::new(checkpoint).map(|_| None),
+            Some(checkpoint) => check(checkpoint, arguments.partition.consumed().through).map(|()| None),
             None => EventsEntry::decode(&payload).map(Some),
         };
         let events = match read {
@@ -132,4 +131,15 @@ impl Filling {
         tracing::error!(%offset, events, reason, "entry quarantined");
         self.table.quarantine(Quarantined { offset: offset.0, events, reason: reason.to_owned(), payload });
     }
+}
+
+/// Checks that a checkpoint can be read. The deltas of one that `consumed` has reached are left out: they were read when it was applied,
+/// or never will be.
+fn check(checkpoint: &[u8], consumed: Option<Offset>) -> Result<(), format::Error> {
+    let mut reader = CheckpointReader::new(checkpoint)?;
+    if consumed < Some(Offset(reader.head().through)) {
+        while reader.next_delta()?.is_some() {}
+        reader.finish()?;
+    }
+    Ok(())
 }

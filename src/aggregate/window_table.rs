@@ -195,8 +195,16 @@ impl WindowTable {
             self.bytes += app_id.len() + 4;
         }
         let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
+        let (oldest, newest) =
+            events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));
+        // The newest event moves the watermark furthest, unless it is ahead of the clock and may not count.
+        if newest <= stamp_ms {
+            pass.watermark.observe(EventTime(newest), stamp_ms);
+        } else {
+            events.iter().for_each(|(time, _)| pass.watermark.observe(*time, stamp_ms));
+        }
         let mut gaps = None;
-        if events.iter().any(|(time, _)| time.0 < sealed_hours * MS_PER_HOUR) {
+        if oldest < sealed_hours * MS_PER_HOUR {
             let filled = |id: &AppId, hour| (history.earlier)(id, hour).into_iter().chain(app.filled_hours()).collect();
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
@@ -206,14 +214,15 @@ impl WindowTable {
             let (events, others) = rest.split_at(room.min(rest.len()));
             rest = others;
             self.bytes -= app.pending_bytes();
+            let mut late = 0;
             app.add(events.iter().map(|(time, value)| {
-                pass.watermark.observe(*time, stamp_ms);
                 let hour = time.hour();
                 let is_late =
                     u64::from(hour.0) < sealed_hours && !gaps.as_ref().is_some_and(|gaps| gaps.contains(hour));
-                self.late += u64::from(is_late);
+                late += u64::from(is_late);
                 Pending { hour, is_late, value: *value }
             }));
+            self.late += late;
             if app.pending() >= self.pending_max {
                 self.bytes += app.record_pending(pass.config);
             }
