@@ -2,10 +2,11 @@
 
 use crate::ids::GroupId;
 use crate::membership::command::Command;
-use crate::membership::join::{self, Ask};
+use crate::membership::join::{self, Answer, Ask};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::steward;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -41,8 +42,31 @@ pub async fn announce(node: Arc<Node>) {
     let is_known = |state: &Arc<State>| state.nodes.get(&node.id()).is_none_or(|known| known.address == node.address);
     while states.wait_for(|state| !is_known(state)).await.is_ok() {
         let command = Command::UpdateNode { id: node.id(), node: node.address.clone() };
-        let outcome = steward::propose_until_decided(&node, &command).await;
+        let outcome = tokio::select! {
+            biased;
+            outcome = steward::propose_until_decided(&node, &command) => outcome,
+            never = learn_addresses(&node) => match never {},
+        };
         tracing::info!(?outcome, "told the cluster where this node is now");
         sleep(ROUND_INTERVAL).await;
+    }
+}
+
+/// Asks the nodes that this one reaches where the others are. If the metadata's leader has moved as well, neither of the two knows where
+/// the other is, and only a third node can tell.
+async fn learn_addresses(node: &Node) -> Infallible {
+    let question = Ask::Nodes { cluster: node.cluster };
+    loop {
+        sleep(ROUND_INTERVAL).await;
+        for (_, _, address) in
+            node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id))
+        {
+            if let Ok((_, Answer::Nodes(others))) =
+                join::ask(node.environment(), &address, &question, ROUND_INTERVAL).await
+            {
+                let missing = others.iter().filter(|(id, ..)| !node.is_reached(*id));
+                missing.for_each(|(id, _, address)| node.machine.note_address(*id, address));
+            }
+        }
     }
 }

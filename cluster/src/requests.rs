@@ -184,6 +184,10 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
 async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
     let Ok(ask) = envelope::decode::<Ask>(&request.header) else { return };
     let is_moved = match &ask {
+        Ask::Nodes { cluster } if *cluster == node.cluster => {
+            let reached = node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id));
+            return envelope::answer(reply, &Answer::Nodes(reached.collect()));
+        }
         Ask::Rejoin { cluster, id, address, life } if *cluster == node.cluster && *id != node.id() => {
             return envelope::answer(reply, &answer_rejoin(&node, *id, address, life));
         }

@@ -251,7 +251,7 @@ async fn check_same_cluster(
                 return Err(Error::Left { cluster: own, node: id });
             }
             Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
-            Ok((_, Answer::NotNow | Answer::MayRejoin(_) | Answer::MayNotRejoin(_))) => {}
+            Ok((_, Answer::NotNow | Answer::MayRejoin(_) | Answer::MayNotRejoin(_) | Answer::Nodes(_))) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
     }

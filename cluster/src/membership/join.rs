@@ -24,6 +24,8 @@ pub enum Ask {
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
     /// A member that starts, and listens at `address`, asks whether it may begin this life.
     Rejoin { cluster: ClusterId, id: NodeId, address: String, life: Life },
+    /// A member that has moved asks where the others are.
+    Nodes { cluster: ClusterId },
 }
 
 /// What a member answers.
@@ -43,6 +45,8 @@ pub enum Answer {
     MayRejoin(Vec<(NodeId, Standing, String)>),
     /// That life would be refused.
     MayNotRejoin(LifeRefusal),
+    /// The nodes that the member reaches, and where.
+    Nodes(Vec<(NodeId, Standing, String)>),
 }
 
 impl Ask {
@@ -51,7 +55,7 @@ impl Ask {
         match self {
             Ask::Enter { entry, node } => Some(Command::AddNode { entry, node }),
             Ask::Announce { cluster: own, id, node } => (own == cluster).then_some(Command::UpdateNode { id, node }),
-            Ask::Rejoin { .. } => None,
+            Ask::Rejoin { .. } | Ask::Nodes { .. } => None,
         }
     }
 }
