@@ -5,14 +5,14 @@
 //! directory nor comes nearer to being taken for it.
 
 use crate::error::Error;
-use crate::ids::NodeId;
+use crate::ids::{GroupId, LogPosition, NodeId};
 use crate::membership::command::Standing;
 use crate::membership::join::{self, Answer, Ask};
 use crate::node::Node;
 use crate::requests::RequestHandler;
 use crate::transport::Life;
 use futures::future::join_all;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -25,6 +25,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 /// A copy may be from before others joined. It listens for so long, in which each member that runs calls it several times.
 const COPY_LISTENS: Duration = Duration::from_secs(2);
 
+/// How long a node that is started with `--restored` waits for the others, any of which may have a newer backup.
+const RESTORED_WAITS: Duration = Duration::from_secs(30);
+
 /// What the others have said so far.
 #[derive(Default)]
 struct Answers {
@@ -34,6 +37,8 @@ struct Answers {
     addresses: BTreeSet<String>,
     /// Nodes that have agreed or have left, and this one.
     settled: BTreeSet<NodeId>,
+    /// What each node has committed.
+    committed: BTreeMap<NodeId, Vec<(GroupId, LogPosition)>>,
 }
 
 /// Returns once this node may begin `life`. An error if another node refuses it.
@@ -43,7 +48,7 @@ struct Answers {
 pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_copy: bool) -> Result<(), Error> {
     let (config, begun) = (node.config(), Instant::now());
     let (wait_min, wait_max) = match (config.is_restored, is_copy) {
-        (true, _) => (Duration::ZERO, Duration::ZERO),
+        (true, _) => (Duration::ZERO, RESTORED_WAITS),
         (false, true) => (COPY_LISTENS, Duration::MAX),
         (false, false) => (Duration::ZERO, config.wait_for_all),
     };
@@ -57,21 +62,34 @@ pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_c
         answers.members.extend(requests.callers());
         let missing: Vec<String> = answers.members.difference(&answers.settled).map(NodeId::to_string).collect();
         if !is_refused && begun.elapsed() >= if missing.is_empty() { wait_min } else { wait_max } {
+            if config.is_restored || is_copy {
+                let committed = answers.committed.into_values().flatten();
+                committed.for_each(|(group, at)| node.context.committed_elsewhere.note(group, at));
+            }
             return Ok(());
         }
         if !is_refused && !missing.is_empty() && last_logged.as_ref() != Some(&missing) {
-            let reason = format!(
-                "{}, and node {} has not said yet whether this node has run since. If that node has moved, name it with --join; if it \
-                 is lost or of version 0.1.0, and this directory is the newest, start with --restored",
-                if is_copy { "its data directory was copied or restored" } else { "wait_for_all is set" },
-                missing.join(", ")
-            );
+            let reason = why_it_waits(config.is_restored, is_copy, &missing.join(", "));
             node.host().starting(&reason);
             tracing::warn!(%reason, "this node waits");
             last_logged = Some(missing);
         }
         sleep(ROUND_PAUSE).await;
     }
+}
+
+fn why_it_waits(is_restored: bool, is_copy: bool, missing: &str) -> String {
+    if is_restored {
+        return format!(
+            "node {missing} may have a newer backup, and is waited for up to {} s",
+            RESTORED_WAITS.as_secs()
+        );
+    }
+    format!(
+        "{}, and node {missing} has not said yet whether this node has run since. If that node has moved, name it with --join; if it \
+         is lost or of version 0.1.0, and this directory is the newest, start with --restored",
+        if is_copy { "its data directory was copied or restored" } else { "wait_for_all is set" },
+    )
 }
 
 impl Answers {
@@ -94,7 +112,8 @@ impl Answers {
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {
                 // Those that have agreed are asked again, because they may have learned where the others are, or that one has left.
-                Ok((other, Answer::MayRejoin(nodes))) => {
+                Ok((other, Answer::MayRejoin { nodes, committed })) => {
+                    self.committed.insert(other.node, committed);
                     node.machine.note_address(other.node, address);
                     self.settled.insert(other.node);
                     self.note(nodes);

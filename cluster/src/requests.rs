@@ -225,7 +225,9 @@ fn answer_rejoin(node: &Node, id: NodeId, address: &str, life: &Life) -> Answer 
         return Answer::MayNotRejoin(why);
     }
     node.machine.note_address(id, address);
-    Answer::MayRejoin(node.known_nodes())
+    let log = &node.context.log;
+    let committed = log.groups().into_iter().filter_map(|group| Some((group, log.group(group).state().committed?)));
+    Answer::MayRejoin { nodes: node.known_nodes(), committed: committed.collect() }
 }
 
 /// Gives a chunk of a partition's state to a node that has lost its own.

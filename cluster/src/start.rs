@@ -251,7 +251,7 @@ async fn check_same_cluster(
                 return Err(Error::Left { cluster: own, node: id });
             }
             Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
-            Ok((_, Answer::NotNow | Answer::MayRejoin(_) | Answer::MayNotRejoin(_) | Answer::Nodes(_))) => {}
+            Ok((_, Answer::NotNow | Answer::MayRejoin { .. } | Answer::MayNotRejoin(_) | Answer::Nodes(_))) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
     }
@@ -287,8 +287,14 @@ async fn assemble(
     requests.set_machine(&machine);
     let transport =
         Transport::start(environment, identity, listener, requests.clone(), requests.clone(), Limits::default());
-    let context =
-        GroupContext { environment: environment.clone(), config: config.clone(), node: identity.node, log, transport };
+    let context = GroupContext {
+        environment: environment.clone(),
+        config: config.clone(),
+        node: identity.node,
+        log,
+        transport,
+        committed_elsewhere: raft::CommittedElsewhere::default(),
+    };
     let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, lives));
     requests.set_node(&node);
     Ok((node, requests))

@@ -8,7 +8,7 @@ use super::command::{Command, NodeAddress, Outcome, Standing};
 use super::founding::NewNode;
 use crate::envelope;
 use crate::environment::Environment;
-use crate::ids::{ClusterId, GroupId, NodeId};
+use crate::ids::{ClusterId, GroupId, LogPosition, NodeId};
 use crate::message;
 use crate::transport::{CallError, Identity, Life, LifeRefusal, Request, call_stranger};
 use serde::{Deserialize, Serialize};
@@ -41,8 +41,8 @@ pub enum Answer {
     Refused,
     /// The node that answers belongs to no cluster either.
     New(NewNode),
-    /// Nothing is known against that life. These are all nodes, and where they were last heard of.
-    MayRejoin(Vec<(NodeId, Standing, String)>),
+    /// Nothing is known against that life. With all nodes and where they were last heard of, and what the member has committed.
+    MayRejoin { nodes: Vec<(NodeId, Standing, String)>, committed: Vec<(GroupId, LogPosition)> },
     /// That life would be refused.
     MayNotRejoin(LifeRefusal),
     /// The nodes that the member reaches, and where.

@@ -1,5 +1,6 @@
 //! What the groups of a node have in common.
 
+use super::restored::CommittedElsewhere;
 use crate::config::{Config, PAYLOAD_BYTES_MAX};
 use crate::environment::Environment;
 use crate::ids::NodeId;
@@ -19,6 +20,7 @@ pub struct GroupContext {
     pub node: NodeId,
     pub log: Log,
     pub transport: Transport,
+    pub committed_elsewhere: CommittedElsewhere,
 }
 
 impl GroupContext {

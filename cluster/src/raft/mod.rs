@@ -34,6 +34,7 @@ mod log_store;
 mod network;
 #[cfg(debug_assertions)]
 mod planted;
+mod restored;
 mod runtime;
 mod server;
 pub mod spool;
@@ -48,6 +49,7 @@ mod suite;
 pub use context::GroupContext;
 pub use group::{Group, WriteError, Written};
 pub use log_store::READ_BYTES_MAX;
+pub use restored::CommittedElsewhere;
 pub use runtime::seed_consensus;
 pub use view::View;
 pub use wire::{KIND_BLANK, KIND_DATA, KIND_MEMBERS};

@@ -11,11 +11,12 @@ use super::confirmation::follows;
 use super::context::GroupContext;
 use super::incoming::Incoming;
 use super::network::APPENDS_IN_FLIGHT;
-use super::types::{Ballot, TypeConfig, Vote, log_id};
+use super::restored::{CommittedElsewhere, overwrites};
+use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
 use crate::envelope;
 use crate::environment::{Environment, lock};
-use crate::ids::{GroupId, NodeId, Term};
+use crate::ids::{GroupId, LogPosition, NodeId, Term};
 use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES};
 use crate::message;
 use crate::transport::{Reply, Request};
@@ -59,6 +60,9 @@ pub struct Server {
     incoming: Incoming,
     /// How long members wait for an answer.
     stall_timeout: Duration,
+    group: GroupId,
+    committed_at_start: Option<LogPosition>,
+    committed_elsewhere: CommittedElsewhere,
 }
 
 impl Server {
@@ -67,7 +71,19 @@ impl Server {
         let incoming = Incoming::new(group, raft.clone(), environment.clone());
         let (node, log, group_log) = (context.node, context.log.clone(), context.log.group(group));
         let stall_timeout = context.config.stall_timeout;
-        Server { node, raft, log, group_log, environment, streams: Arc::default(), incoming, stall_timeout }
+        Server {
+            node,
+            raft,
+            log,
+            committed_at_start: group_log.state().committed,
+            group_log,
+            environment,
+            streams: Arc::default(),
+            incoming,
+            stall_timeout,
+            group,
+            committed_elsewhere: context.committed_elsewhere.clone(),
+        }
     }
 
     /// Handles one request; called in the order of arrival. Never blocks.
@@ -91,6 +107,7 @@ impl Server {
     fn append(&self, from: NodeId, header: &Bytes, body: Bytes, reply: Reply) -> io::Result<()> {
         let bytes = body.len() as u64;
         let request = wire::join_append(envelope::decode(header)?, body)?;
+        self.check_history(&request)?;
         let bytes = bytes + RECORD_OVERHEAD_BYTES * request.entries.len() as u64;
         let Some(admitted) = self.group_log.admit(bytes) else {
             envelope::answer(reply, &Appended::NoSpace);
@@ -114,12 +131,30 @@ impl Server {
 
     fn heartbeat(&self, header: &Bytes, reply: Reply) -> io::Result<()> {
         let request = wire::join_append(envelope::decode(header)?, Bytes::new())?;
+        self.check_history(&request)?;
         let (raft, previous) = (self.raft.clone(), request.prev_log_id);
         self.answer("heartbeat", reply, async move {
             let response = raft.append_entries(request).await;
             response.map(|response| Appended::from(response.into_stream_result(previous, previous)))
         });
         Ok(())
+    }
+
+    /// Stops the node if a leader has written over entries that are committed here. openraft would take them for the same.
+    fn check_history(&self, request: &AppendRequest) -> io::Result<()> {
+        let Some(committed) = self.committed_at_start else { return Ok(()) };
+        let mut sent = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
+        if !sent.any(|sent| overwrites(position(sent), committed)) {
+            return Ok(());
+        }
+        let reason = format!(
+            "group {}: the other nodes have gone on without entry {committed}, which is committed here: they were restored from older \
+             backups. Restore all nodes again and start this one first, or give its newer events up and start it with an empty \
+             directory and --join",
+            self.group
+        );
+        self.environment.tasks.fail(reason.clone());
+        Err(io::Error::other(reason))
     }
 
     /// Answers a leader whether this node still follows it.
@@ -147,10 +182,12 @@ impl Server {
         Ok(())
     }
 
-    /// Refuses a candidate that lacks entries which this replica had acked before it left and came back. Returns `None` then,
-    /// otherwise the reply.
+    /// Refuses a candidate that lacks entries which this replica had acked before it left and came back, or which another restored
+    /// node has committed. Returns `None` then, otherwise the reply.
     fn without_lacking(&self, candidate: &VoteRequest, reply: Reply) -> io::Result<Option<Reply>> {
-        match refusal(&self.group_log.state(), self.node, candidate)? {
+        let mut state = self.group_log.state();
+        state.dropped = state.dropped.max(self.committed_elsewhere.required(self.group));
+        match refusal(&state, self.node, candidate)? {
             None => Ok(Some(reply)),
             Some(refusal) => {
                 envelope::answer(reply, &refusal);

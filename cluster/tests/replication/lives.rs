@@ -12,7 +12,11 @@ pub fn copy(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         match entry.file_type().unwrap().is_dir() {
             true => copy(&entry.path(), &to.join(entry.file_name())),
-            false => drop(std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap()),
+            false => match std::fs::copy(entry.path(), to.join(entry.file_name())) {
+                // A running node has renamed a temporary file.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                copied => drop(copied.unwrap()),
+            },
         }
     }
 }
@@ -132,6 +136,12 @@ fn backups_of_different_moments_go_on_together_when_that_is_said() {
         copy(backup.path(), place.path());
         place.configure = |config| config.is_restored = true;
     }
+    // The older ones stand for election first.
+    places[2].configure = |config| {
+        config.is_restored = true;
+        config.election_timeout_min = Duration::from_secs(2);
+        (config.election_timeout_max, config.stall_timeout) = (Duration::from_secs(3), Duration::from_secs(3));
+    };
     let nodes = start_all(&places);
     nodes[1].append(0, 999).unwrap();
     agree(&nodes.iter().collect::<Vec<_>>());
