@@ -9,6 +9,7 @@ use crate::ids::{GroupId, LogPosition, NodeId};
 use crate::membership::command::Standing;
 use crate::membership::join::{self, Answer, Ask};
 use crate::node::Node;
+use crate::raft::have_diverged;
 use crate::requests::RequestHandler;
 use crate::transport::Life;
 use futures::future::join_all;
@@ -63,8 +64,11 @@ pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_c
         let missing: Vec<String> = answers.members.difference(&answers.settled).map(NodeId::to_string).collect();
         if !is_refused && begun.elapsed() >= if missing.is_empty() { wait_min } else { wait_max } {
             if config.is_restored || is_copy {
-                let committed = answers.committed.into_values().flatten();
-                committed.for_each(|(group, at)| node.context.committed_elsewhere.note(group, at));
+                answers
+                    .committed
+                    .into_values()
+                    .flatten()
+                    .try_for_each(|(group, at)| note_committed(node, group, at))?;
             }
             return Ok(());
         }
@@ -76,6 +80,19 @@ pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_c
         }
         sleep(ROUND_PAUSE).await;
     }
+}
+
+/// Notes what another node has committed. An error if it has gone on without what is committed here.
+fn note_committed(node: &Node, group: GroupId, other: LogPosition) -> Result<(), Error> {
+    let log = node.context.log.group(group);
+    if log.state().committed.is_some_and(|own| have_diverged(own, other, log.position(other.offset))) {
+        return Err(Error::Stale(format!(
+            "group {group}: the other nodes have gone on from older backups than this one. Restore all nodes again and start this one \
+             first, or give its newer events up and start it with an empty directory and --join"
+        )));
+    }
+    node.context.committed_elsewhere.note(group, other);
+    Ok(())
 }
 
 fn why_it_waits(is_restored: bool, is_copy: bool, missing: &str) -> String {

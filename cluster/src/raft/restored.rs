@@ -35,6 +35,12 @@ pub fn overwrites(sent: LogPosition, committed: LogPosition) -> bool {
     sent.offset <= committed.offset && sent > committed
 }
 
+/// Whether two committed entries cannot be of one log. `own_there`: this node's entry at the offset of the other's, if it has one.
+pub fn have_diverged(own: LogPosition, other: LogPosition, own_there: Option<LogPosition>) -> bool {
+    let differ = other.offset <= own.offset && own_there.is_some_and(|there| there != other);
+    differ || overwrites(own, other) || overwrites(other, own)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -45,5 +51,12 @@ mod tests {
         let at = |term, offset| LogPosition { term: Term(term), leader: NodeId(1), offset: Offset(offset) };
         let sent = [at(3, 27), at(3, 44), at(3, 45), at(2, 44), at(2, 27), at(1, 27)];
         assert_eq!(sent.map(|sent| overwrites(sent, at(2, 44))), [true, true, false, false, false, false]);
+        let others = [
+            (at(3, 30), Some(at(2, 30))),
+            (at(3, 50), None),
+            (at(3, 30), Some(at(3, 30))),
+            (at(6, 45), Some(at(5, 45))),
+        ];
+        assert_eq!(others.map(|(other, there)| have_diverged(at(5, 44), other, there)), [true, true, false, false]);
     }
 }
