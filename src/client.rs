@@ -2,8 +2,8 @@
 //!
 //! A request goes to one server. If that does not answer, or answers with a status that allows a retry (408, 429, 5xx), the
 //! next one is tried. A server that failed is skipped for a while, longer after each failure, and at least as long as its
-//! `Retry-After` says. Every request may be sent twice without harm: questions change nothing, and events carry a producer
-//! and a sequence. So a failed attempt is only reported when the time for retries is over.
+//! `Retry-After` says. Every request may be sent twice without harm: questions change nothing, erasures carry a key, and
+//! events a producer and a sequence. So a failed attempt is only reported when the time for retries is over.
 
 mod error;
 mod servers;
@@ -64,13 +64,25 @@ struct Problem {
     detail: String,
 }
 
-/// Methods that change something. Both may be repeated without harm.
+/// Methods that change something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
     /// `PUT`: sets the state that the path names.
     Put,
     /// `DELETE`: removes what the path names.
     Delete,
+    /// `POST`: does what the body says.
+    Post,
+}
+
+impl From<Method> for reqwest::Method {
+    fn from(method: Method) -> reqwest::Method {
+        match method {
+            Method::Put => reqwest::Method::PUT,
+            Method::Delete => reqwest::Method::DELETE,
+            Method::Post => reqwest::Method::POST,
+        }
+    }
 }
 
 /// Events to send, as one request.
@@ -154,27 +166,37 @@ impl Client {
     ///
     /// `timeout`: how long to try; an attempt is cut off then.
     pub async fn ask<T: DeserializeOwned>(&self, path: &str, timeout: Duration) -> Result<T, Error> {
-        self.exchange(reqwest::Method::GET, path, timeout).await
+        self.exchange(|http, base| http.get(format!("{base}{path}")), timeout).await
     }
 
     /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
     /// once.
     pub async fn change<T: DeserializeOwned>(&self, method: Method, path: &str, timeout: Duration) -> Result<T, Error> {
-        let method = match method {
-            Method::Put => reqwest::Method::PUT,
-            Method::Delete => reqwest::Method::DELETE,
+        self.exchange(|http, base| http.request(method.into(), format!("{base}{path}")), timeout).await
+    }
+
+    /// Like [`Client::change`], with a body of JSON. All attempts have this `Idempotency-Key`, so it is carried out once.
+    pub async fn change_once<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        json: &str,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<T, Error> {
+        let build = |http: &reqwest::Client, base: &str| {
+            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
+            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
         };
-        self.exchange(method, path, timeout).await
+        self.exchange(build, timeout).await
     }
 
     async fn exchange<T: DeserializeOwned>(
         &self,
-        method: reqwest::Method,
-        path: &str,
+        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
         timeout: Duration,
     ) -> Result<T, Error> {
         let give_up = Instant::now() + timeout;
-        let build = |http: &reqwest::Client, base: &str| http.request(method.clone(), format!("{base}{path}"));
         let reply = self.try_servers(0, 0, build, || give_up).await?;
         if !reply.status.is_success() {
             return Err(reply.refusal());

@@ -47,6 +47,7 @@ const CLUSTER_MODULES: &[&str] = &[
     "node",
     "router",
     "steward",
+    "level",
     "hosting",
     "space",
     "announce",

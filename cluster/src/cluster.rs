@@ -1,6 +1,6 @@
 //! The interface of this crate: a node of a cluster.
 
-use crate::config::Config;
+use crate::config::{Config, FIRST_LEVEL};
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId, Term};
@@ -14,7 +14,7 @@ use crate::start;
 use crate::state_machine::Host;
 use crate::status::Status;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -54,6 +54,54 @@ impl Cluster {
     /// The product's settings, as given to the first node; the same on every node for ever.
     pub fn settings(&self) -> Bytes {
         self.node.state().cluster.as_ref().map(|cluster| cluster.settings.clone()).unwrap_or_default()
+    }
+
+    /// The feature level that all members understand, as far as this node knows. It never goes down. Nothing of a higher level may
+    /// be appended or sent.
+    pub fn feature_level(&self) -> u16 {
+        self.node.state().features.level
+    }
+
+    /// The revision and the bytes of the product's settings that are not fixed, as far as this node knows. At first 0 and empty.
+    pub fn changeable_settings(&self) -> (u64, Bytes) {
+        let features = &self.node.state().features;
+        (features.revision, features.settings.clone())
+    }
+
+    /// Replaces revision `base` of these settings, and returns the revision that has the new ones. `None` if there is another one
+    /// with other settings by now. The feature level must have been raised (asserted).
+    pub async fn change_settings(
+        &self,
+        base: u64,
+        settings: Bytes,
+        deadline: Instant,
+    ) -> Result<Option<u64>, AppendError> {
+        assert!(self.feature_level() > FIRST_LEVEL, "old nodes cannot read a change of settings");
+        let command = machine::encode_command(&Command::ChangeSettings { base, settings });
+        let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
+        let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
+        let mut states = self.node.machine.watch();
+        let is_known = timeout_at(deadline, states.wait_for(|state| state.features.revision >= revision)).await.is_ok();
+        if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    }
+
+    /// The nodes that hold a replica of a partition, or are about to.
+    pub fn holders(&self, partition: PartitionId) -> BTreeSet<NodeId> {
+        let placed = self.node.state().placement.get(&partition).cloned().unwrap_or_default();
+        let led = self.node.all_reports().into_values().flat_map(|report| report.led);
+        let members = led.filter(|led| led.partition == partition).flat_map(|led| [led.voters, led.learners].concat());
+        members.chain(placed).collect()
+    }
+
+    /// Whether a message of a node has arrived lately.
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        self.node.is_alive(node)
+    }
+
+    /// Returns when no file of this node's log has any entry that was written before the call. Meanwhile
+    /// [`Cluster::blocked_purges`] names those that are in the way.
+    pub async fn scrub_log(&self) {
+        self.node.context.log.scrub().await;
     }
 
     /// Which partition owns each of the 1024 slots.

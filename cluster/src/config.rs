@@ -2,13 +2,35 @@
 
 use crate::log::LogConfig;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// What a node says of its program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Build {
+    /// For people.
+    pub version: String,
+    /// The highest feature level that it understands.
+    pub feature_level: u16,
+}
+
+/// The feature level of a build that says nothing of itself, and of a cluster until it is raised.
+pub const FIRST_LEVEL: u16 = 1;
+
+impl Default for Build {
+    /// The only release that says nothing of itself.
+    fn default() -> Build {
+        Build { version: "0.1.0".to_owned(), feature_level: FIRST_LEVEL }
+    }
+}
+
 /// Settings of a node. `Config::default()` is a node that makes a cluster of its own.
 #[derive(Debug, Clone)]
 pub struct Config {
+    /// This node's program.
+    pub build: Build,
     /// The node's name, for people. Default `node`.
     pub node_name: String,
     /// Whether a node that has run before keeps the name it had then, rather than take `node_name`.
@@ -88,6 +110,7 @@ pub fn ip_of(address: &str) -> Option<IpAddr> {
 impl Default for Config {
     fn default() -> Self {
         Config {
+            build: Build::default(),
             node_name: "node".to_owned(),
             keeps_name: false,
             http_address: String::new(),

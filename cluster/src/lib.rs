@@ -18,7 +18,7 @@
 //!
 //! - `cluster`: the interface. `start`: from a data directory to a running node.
 //! - `requests`: what other nodes ask. `space`: purging idle groups. `hosting`: opening and closing replicas. `steward`: changing
-//!   the members and leaders of groups. `router`: appends and calls to the right node.
+//!   the members and leaders of groups. `level`: what all members understand. `router`: appends and calls to the right node.
 //! - `node`: the replicas of this node, and what it knows of the others (`status`).
 //! - `membership`: the metadata group's state, and how a node enters the cluster.
 //! - `partition`: a replica as leader and follower. `raft`: consensus, by openraft.
@@ -36,6 +36,7 @@ pub mod environment;
 mod error;
 mod hosting;
 mod ids;
+mod level;
 pub mod log;
 mod membership;
 mod message;
@@ -54,7 +55,7 @@ mod steward;
 pub mod transport;
 
 pub use cluster::Cluster;
-pub use config::{Config, PAYLOAD_BYTES_MAX, ip_of};
+pub use config::{Build, Config, PAYLOAD_BYTES_MAX, ip_of};
 pub use error::Error;
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use membership::command::Standing;

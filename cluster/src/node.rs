@@ -1,6 +1,6 @@
 //! A node: its open replicas, its settings, and what it knows of itself and of the others. All that a node does is built on this.
 
-use crate::config::Config;
+use crate::config::{Build, Config};
 use crate::environment::{Environment, lock, read_lock, write_lock};
 use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId};
 use crate::membership::command::{NodeAddress, Standing};
@@ -180,6 +180,11 @@ impl Node {
         self.context.is_alive(node)
     }
 
+    /// A node's program; `None` until it has reported to this process.
+    pub fn build_of(&self, node: NodeId) -> Option<Build> {
+        if node == self.id() { Some(self.config().build.clone()) } else { self.reports.build(node) }
+    }
+
     /// All nodes, those that have left among them, and where each was last heard of.
     pub fn known_nodes(&self) -> Vec<(NodeId, Standing, String)> {
         let state = self.state();
@@ -287,6 +292,7 @@ impl Node {
             cluster_address: node.address.cluster.clone(),
             alive: self.is_alive(*id),
             standing: node.standing,
+            build: self.build_of(*id),
         });
         let metadata_leader = self.leader_of(GroupId::METADATA).filter(|leader| self.is_alive(*leader));
         Status {
@@ -295,6 +301,7 @@ impl Node {
             nodes: nodes.collect(),
             partitions: state.placement.keys().map(|id| self.partition_status(*id, &reports)).collect(),
             metadata_leader,
+            feature_level: state.features.level,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Requests of other nodes: which part of this node answers which kind.
 
+use crate::config::FIRST_LEVEL;
 use crate::envelope;
 use crate::environment::lock;
 use crate::ids::{GroupId, NodeId};
@@ -151,8 +152,9 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
             tasks.spawn("forward", node.clone().serve_forwarded(request, reply));
         }
         (message::REPORT, Peer::Node(from)) => {
-            if let Ok((report, log, address)) = steward::decode_report(&request.header) {
+            if let Ok((report, log, address, build)) = steward::decode_report(&request.header) {
                 node.lives.note_log(from, log);
+                node.reports.note_build(from, build);
                 // This address can be trusted: the sender's life was checked in the handshake, unlike that of an `Ask::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
@@ -184,6 +186,19 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
 async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
     let Ok(ask) = envelope::decode::<Ask>(&request.header) else { return };
     let is_moved = match &ask {
+        Ask::Enter { node: new, .. } => {
+            let own = envelope::decode::<(Ask, u16)>(&request.header).map_or(FIRST_LEVEL, |(_, level)| level);
+            let level = node.state().features.level;
+            if own < level {
+                tracing::warn!(address = new.cluster, own, level, "a node is too old for the cluster's feature level");
+                // A build of the first level understands no other refusal.
+                return envelope::answer(
+                    reply,
+                    &if own == FIRST_LEVEL { Answer::Refused } else { Answer::TooOld(level) },
+                );
+            }
+            false
+        }
         Ask::Nodes { cluster } if *cluster == node.cluster => {
             let reached = node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id));
             return envelope::answer(reply, &Answer::Nodes(reached.collect()));

@@ -40,6 +40,8 @@ pub enum Target {
     Leader,
     /// At this node's replica, or at any other if this node has none.
     Local,
+    /// At that node's replica.
+    Node(NodeId),
 }
 
 /// Why a call has no answer. It may have been served all the same.
@@ -212,6 +214,7 @@ impl Node {
             let at = match target {
                 Target::Leader => hint.take().or_else(|| self.leader_of(group)),
                 Target::Local => self.replica_holder(partition),
+                Target::Node(node) => Some(node),
             };
             let attempt = match at {
                 Some(node) if node == self.id() => self.serve_here(partition, target, request.clone()).await,
@@ -219,7 +222,7 @@ impl Node {
                     let call = self.call_at(node, partition, target, request.clone(), deadline);
                     match target {
                         Target::Leader => self.while_leading(group, node, call).await?,
-                        Target::Local => call.await?,
+                        Target::Local | Target::Node(_) => call.await?,
                     }
                 }
                 None => Attempt::Elsewhere(None),

@@ -6,6 +6,7 @@ use crate::environment::{Environment, Listener, is_exhausted};
 use crate::error::Error;
 use crate::hosting;
 use crate::ids::{ClusterId, GroupId, NodeId};
+use crate::level;
 use crate::membership::answering::Answering;
 use crate::membership::command::{Command, NodeAddress, Outcome, Standing};
 use crate::membership::directory;
@@ -96,6 +97,8 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     node.spawn("find others", announce::find_others(node.clone()));
     let opened = unless_stopped(&node, open_metadata(&node, &own)).await;
     opened?;
+    level::check_own(&node).map_err(Error::Refused)?;
+    node.spawn("level", level::run(node.clone()));
     // Groups that are open ack entries, so the others have to hear how far the log goes.
     node.spawn("report", steward::report(node.clone()));
     // This starts before all partitions are open, which may take long: it lets open ones stand for election.
@@ -211,7 +214,7 @@ async fn identify(
         return Err(Error::Config(reason.to_owned()));
     }
     let answering = Answering::start(environment, listener, NewNode::new(config, &address.cluster));
-    let entrance = enter::enter(environment, &config.join, entry, address, &answering, host).await;
+    let entrance = enter::enter(environment, config, entry, address, &answering, host).await;
     // From now on this node must not say that it is new.
     drop(answering);
     let Entrance::Entered(cluster, node) = entrance.map_err(Error::Refused)? else {
@@ -251,7 +254,14 @@ async fn check_same_cluster(
                 return Err(Error::Left { cluster: own, node: id });
             }
             Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
-            Ok((_, Answer::NotNow | Answer::MayRejoin { .. } | Answer::MayNotRejoin(_) | Answer::Nodes(_))) => {}
+            Ok((
+                _,
+                Answer::NotNow
+                | Answer::MayRejoin { .. }
+                | Answer::MayNotRejoin(_)
+                | Answer::Nodes(_)
+                | Answer::TooOld(_),
+            )) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
     }
@@ -308,6 +318,7 @@ async fn open_metadata(node: &Arc<Node>, own: &OwnNode) -> Result<(), Error> {
         let initialized = replica.inner.group.initialize().await;
         initialized.map_err(|source| Error::Open { group: GroupId::METADATA, source })?;
         create_cluster(node).await?;
+        level::raise(node).await;
     }
     node.host().starting("no member of the cluster has told it what the cluster is yet");
     let mut states = node.machine.watch();

@@ -3,6 +3,7 @@
 //! Nodes report to each other what they lead ([`Report`], every `report_interval`), so that each can answer for all. What this node
 //! knows of a partition that another one leads may be that old.
 
+use crate::config::Build;
 use crate::environment::lock;
 use crate::ids::{ClusterId, LogPosition, NodeId, Offset, PartitionId, Term};
 use crate::membership::command::Standing;
@@ -25,6 +26,8 @@ pub struct Status {
     pub partitions: Vec<PartitionStatus>,
     /// The leader of the metadata group, if known and alive.
     pub metadata_leader: Option<NodeId>,
+    /// What all members understand.
+    pub feature_level: u16,
 }
 
 /// A node as another one knows it.
@@ -42,6 +45,8 @@ pub struct NodeStatus {
     pub alive: bool,
     /// Whether it takes its share of partitions.
     pub standing: Standing,
+    /// Its program; `None` until it has reported to this process.
+    pub build: Option<Build>,
 }
 
 /// A partition as one node knows it.
@@ -108,12 +113,23 @@ impl LedReport {
 #[derive(Debug, Default)]
 pub struct Reports {
     newest: Mutex<BTreeMap<NodeId, (Instant, Report)>>,
+    builds: Mutex<BTreeMap<NodeId, Build>>,
 }
 
 impl Reports {
     /// Remembers a node's newest report.
     pub fn insert(&self, from: NodeId, report: Report) {
         self.lock().insert(from, (Instant::now(), report));
+    }
+
+    /// Remembers what a node says of its program.
+    pub fn note_build(&self, from: NodeId, build: Build) {
+        lock(&self.builds).insert(from, build);
+    }
+
+    /// What a node last said of its program.
+    pub fn build(&self, node: NodeId) -> Option<Build> {
+        lock(&self.builds).get(&node).cloned()
     }
 
     /// What was last reported by each node, not older than `age_max`.

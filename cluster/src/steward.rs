@@ -6,6 +6,7 @@
 //! lead, is remembered between two rounds. So a new leader continues where the last one stopped, and counts these times from the
 //! beginning.
 
+use crate::config::Build;
 use crate::envelope;
 use crate::ids::{GroupId, LogPosition, NodeId, PartitionId};
 use crate::membership::command::{Command, Outcome, Standing};
@@ -85,14 +86,15 @@ pub async fn report(node: Arc<Node>) {
     }
 }
 
-/// This node's report, how far its log is durable, and where it listens for other nodes.
+/// This node's report, how far its log is durable, where it listens for other nodes, and its build.
 fn encode_report(node: &Node) -> Bytes {
-    envelope::encode(&(node.report(), node.context.log.synced(), &node.address.cluster))
+    envelope::encode(&(node.report(), node.context.log.synced(), &node.address.cluster, &node.config().build))
 }
 
 /// Decodes what [`encode_report`] has encoded. Older builds send and read only the [`Report`].
-pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String)> {
-    envelope::decode(header).or_else(|_| envelope::decode(header).map(|report| (report, 0, String::new())))
+pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build)> {
+    envelope::decode(header)
+        .or_else(|_| envelope::decode(header).map(|report| (report, 0, String::new(), Build::default())))
 }
 
 /// Sends the report to every other node. This also keeps the connections open.
@@ -272,7 +274,7 @@ async fn place(node: &Arc<Node>) {
 }
 
 /// Proposes a command to the metadata group. The next round shows whether it was decided.
-async fn propose(node: &Arc<Node>, command: &Command) {
+pub async fn propose(node: &Arc<Node>, command: &Command) {
     let deadline = Instant::now() + STEP_TIMEOUT;
     if let Err(error) = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
         tracing::debug!(%error, ?command, "a step of the steward was not decided");
@@ -422,9 +424,10 @@ mod tests {
     #[test]
     fn reports_are_understood_by_and_from_nodes_that_do_not_say_how_far_their_log_is() {
         let report = report(true, &[4]);
-        let (old, new) = (envelope::encode(&report), envelope::encode(&(&report, 7u64, "a:1")));
-        assert_eq!(decode_report(&old).unwrap(), (report.clone(), 0, String::new()));
-        assert_eq!(decode_report(&new).unwrap(), (report.clone(), 7, "a:1".to_owned()));
+        let build = Build { version: "9.0.0".to_owned(), feature_level: 9 };
+        let (old, new) = (envelope::encode(&report), envelope::encode(&(&report, 7u64, "a:1", &build)));
+        assert_eq!(decode_report(&old).unwrap(), (report.clone(), 0, String::new(), Build::default()));
+        assert_eq!(decode_report(&new).unwrap(), (report.clone(), 7, "a:1".to_owned(), build));
         assert_eq!(envelope::decode::<Report>(&new).unwrap(), report);
     }
 

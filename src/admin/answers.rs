@@ -15,6 +15,9 @@ pub struct ClusterAnswer {
     #[serde(default)]
     #[schema(required, example = 1)]
     pub node_id: u64,
+    /// What all nodes understand. Rises by itself when the last older node is updated or removed, and never goes down.
+    #[schema(required, nullable = false, example = 2)]
+    pub feature_level: Option<u16>,
     /// All nodes that have not left, by id.
     pub nodes: Vec<NodeAnswer>,
     /// All partitions, by id.
@@ -67,6 +70,12 @@ pub struct NodeAnswer {
     #[serde(default)]
     #[schema(required)]
     pub standing: Standing,
+    /// The version of its program; null if the answering node has not heard from it since its own start.
+    #[schema(required, example = "0.2.0")]
+    pub version: Option<String>,
+    /// The highest feature level that it understands; null likewise.
+    #[schema(required, example = 2)]
+    pub feature_level: Option<u16>,
 }
 
 /// The standing of a node in its cluster.
@@ -173,7 +182,7 @@ pub struct Digest {
     /// Events in the log up to the last entry that this replica has applied.
     #[schema(example = 100_000)]
     pub events: u64,
-    /// Events that are counted in stored rollups.
+    /// Events that were counted. All but the `erased` ones are in stored rollups.
     #[schema(example = 99_990)]
     pub counted: u64,
     /// Events that are not counted because they had been sent before.
@@ -186,6 +195,10 @@ pub struct Digest {
     #[serde(default)]
     #[schema(required, example = 0)]
     pub pending: u64,
+    /// Counted events that were erased or have expired.
+    #[serde(default)]
+    #[schema(required, example = 0)]
+    pub erased: u64,
 }
 
 /// Entries that could not be aggregated.

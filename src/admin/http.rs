@@ -3,7 +3,10 @@
 //! To add a route: write a handler with `#[utoipa::path]`, and name it in [`endpoints`] and in the `paths` of `Api`, from which
 //! `/openapi.json` is made. The routes for events are in `src/ingest/http.rs`, those for questions in `src/query/http.rs`.
 
+mod commands;
+pub mod erase;
 mod nodes;
+mod settings;
 pub mod starting;
 mod state;
 
@@ -124,10 +127,13 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterAnswer> {
         cluster_addr: node.cluster_address,
         alive: node.alive,
         standing: node.standing.into(),
+        feature_level: node.build.as_ref().map(|build| build.feature_level),
+        version: node.build.map(|build| build.version),
     });
     Json(ClusterAnswer {
         cluster_id: status.cluster_id.to_string(),
         node_id: status.node.0,
+        feature_level: Some(status.feature_level),
         nodes: nodes.collect(),
         partitions: partitions.collect(),
         settings: admin.source.settings(),
@@ -238,6 +244,7 @@ mod tests {
                 cluster_address: "127.0.0.1:3601".to_owned(),
                 alive: true,
                 standing: cluster::Standing::Active,
+                build: Some(cluster::Build::default()),
             };
             let partition = |id, leader| PartitionStatus {
                 id: PartitionId(id),
@@ -256,6 +263,7 @@ mod tests {
                 nodes: vec![node],
                 partitions: vec![partition(0, Some(NodeId(1))), partition(1, None)],
                 metadata_leader: Some(NodeId(1)),
+                feature_level: 1,
             }
         }
 
@@ -286,6 +294,7 @@ mod tests {
                     duplicate: 2,
                     quarantined: 1,
                     pending: 4,
+                    erased: 1,
                 }]),
                 Some(reason) => Err(reason.to_owned()),
             }
@@ -330,10 +339,12 @@ mod tests {
             seen,
             json!({
                 "cluster_id": "00000000000000000000000000000abc",
+                "feature_level": 1,
                 "node_id": 1,
                 "nodes": [{
                     "id": 1, "name": "one", "http_addr": "127.0.0.1:3600", "cluster_addr": "127.0.0.1:3601", "alive": true,
-                    "standing": "active"
+                    "standing": "active",
+                    "version": "0.1.0", "feature_level": 1
                 }],
                 "partitions": [partition(0, Some(1), Some(7), Some(12)), partition(1, None, None, None)],
                 "settings": {"relative_accuracy": 0.01, "lateness_ms": 5, "partitions": 2, "replication_factor": 3},
@@ -384,6 +395,7 @@ mod tests {
         let expected = json!({"node_id": 1, "partitions": [{
             "partition": 0, "consumed_offset": 7, "digest": "beef",
             "events": 10, "counted": 3, "duplicate": 2, "quarantined": 1, "pending": 4,
+            "erased": 1,
         }]});
         assert_eq!(ask(&router(None), "/v1/digest").await.json(), expected);
         let seen = ask(&router(Some("a secret path")), "/v1/digest").await;

@@ -7,6 +7,7 @@
 //!   skipped, or its outcome is unknown. A checkpoint that the log refuses for now is proposed again.
 
 use super::arguments::Arguments;
+use super::erasures::Erasures;
 use super::filling::{Filling, Overtaken};
 use super::imports::Imports;
 use super::messages::{AggregatorMessage, Read};
@@ -67,7 +68,7 @@ pub struct State {
     waits_for_room: bool,
     /// The offset at which the second table was half full, while the first is still under way.
     half_full_at: Option<Offset>,
-    /// Reads whose offset has not been folded yet.
+    /// Reads that cannot be answered yet.
     reads: Vec<Read>,
     last_checkpoint: Instant,
     last_event: Instant,
@@ -79,6 +80,7 @@ struct UnderWay {
     base: Option<Offset>,
     through: Offset,
     table: Arc<WindowTable>,
+    erasures: Erasures,
 }
 
 impl Actor for Aggregator {
@@ -104,6 +106,7 @@ impl Actor for Aggregator {
                 watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
                 folded: through,
                 imports: Imports::default(),
+                erasures: Erasures::new(arguments.partition.expiry()),
             },
             under_way: None,
             before_idleness_ms: None,
@@ -128,6 +131,10 @@ impl Actor for Aggregator {
             AggregatorMessage::Tick => state.tick(&myself)?,
             AggregatorMessage::CheckpointDone(answer) => {
                 state.checkpoint_done(answer)?;
+                if state.filling.erasures.has_command() {
+                    state.checkpoint(&myself)?;
+                }
+                state.answer_reads();
                 myself.cast(AggregatorMessage::Wake)?;
             }
             AggregatorMessage::Read(read) => state.read(read, &myself)?,
@@ -203,7 +210,9 @@ impl State {
                 }
             }
             entries = self.fold(entries).await?;
-            if self.filling.table.bytes() >= self.arguments.settings.checkpoint_bytes {
+            if self.filling.table.bytes() >= self.arguments.settings.checkpoint_bytes
+                || self.filling.erasures.has_command()
+            {
                 self.checkpoint(myself)?;
             }
         }
@@ -290,7 +299,7 @@ impl State {
             }
             Ok(entry)
         };
-        self.under_way = Some(UnderWay { base: self.base, through, table });
+        self.under_way = Some(UnderWay { base: self.base, through, table, erasures: self.filling.erasures.take() });
         self.base = Some(through);
         self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
@@ -361,10 +370,10 @@ impl State {
         self.last_read.is_some_and(|last| last.elapsed() < READS_EXPECTED_FOR)
     }
 
-    /// Answers a read, or keeps it until its offset has been folded.
+    /// Answers a read, or keeps it until that is possible.
     fn read(&mut self, read: Read, myself: &ActorRef<AggregatorMessage>) -> Result<(), ActorProcessingErr> {
         self.expect_reads();
-        if self.filling.folded >= read.after {
+        if self.can_answer(&read) {
             self.answer(read);
         } else {
             self.reads.push(read);
@@ -375,9 +384,14 @@ impl State {
         Ok(())
     }
 
+    /// Whether its offset has been folded, and no erasure of what it asks for is under way.
+    fn can_answer(&self, read: &Read) -> bool {
+        let mut erasures = self.under_way.iter().map(|under_way| &under_way.erasures).chain([&self.filling.erasures]);
+        self.filling.folded >= read.after && !erasures.any(|erasures| erasures.hold_up(&read.selection))
+    }
+
     fn answer_reads(&mut self) {
-        let (ready, waiting) =
-            std::mem::take(&mut self.reads).into_iter().partition(|read| self.filling.folded >= read.after);
+        let (ready, waiting) = std::mem::take(&mut self.reads).into_iter().partition(|read| self.can_answer(read));
         self.reads = waiting;
         let ready: Vec<Read> = ready;
         for read in ready {
@@ -389,10 +403,12 @@ impl State {
         let sketch = &self.arguments.settings.sketch;
         let mut tables = Vec::with_capacity(2);
         if let Some(under_way) = &self.under_way {
-            tables.push(select(under_way.base, &under_way.table, &read.selection, sketch));
+            let table = select(under_way.base, &under_way.table, &read.selection, sketch);
+            tables.push(under_way.erasures.unexpired(table, &read.selection));
             assert_eq!(self.base, Some(under_way.through), "the second table begins where the first ends");
         }
-        tables.push(select(self.base, &self.filling.table, &read.selection, sketch));
+        let table = select(self.base, &self.filling.table, &read.selection, sketch);
+        tables.push(self.filling.erasures.unexpired(table, &read.selection));
         let watermark_ms = self.before_idleness_ms.unwrap_or(self.filling.watermark.reached_ms());
         // An error means that the reader has given up.
         let _ = read.reply.send(OpenWindows { tables, watermark_ms });

@@ -1,11 +1,12 @@
 //! The table that an aggregator is filling, and how log entries are folded into it.
 
 use super::arguments::Arguments;
+use super::erasures::Erasures;
 use super::imports::Imports;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::domain::{AppId, Hour};
-use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EventsEntry, Quarantined};
+use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, Quarantined};
 use bytes::Bytes;
 use cluster::{Committed, HISTORY, Offset, Payload};
 use std::collections::VecDeque;
@@ -30,12 +31,19 @@ pub struct Filling {
     pub folded: Option<Offset>,
     /// Which old events are not late.
     pub imports: Imports,
+    /// What commands mean for reads of the table.
+    pub erasures: Erasures,
 }
 
 impl Filling {
     /// Takes everything, to fold on another thread, and leaves an empty table.
     pub fn take(&mut self) -> Filling {
-        Filling { table: std::mem::take(&mut self.table), imports: std::mem::take(&mut self.imports), ..*self }
+        Filling {
+            table: std::mem::take(&mut self.table),
+            imports: std::mem::take(&mut self.imports),
+            erasures: self.erasures.clone(),
+            ..*self
+        }
     }
 
     /// Folds entries from the front of the queue until it is empty or the table has no room for the next one. `under_way`: the
@@ -68,13 +76,16 @@ impl Filling {
     ///
     /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes. A
     /// checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
+    /// Only an empty one accepts a command, which has to find all events before it in the stored rollups.
     pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
         let Payload::Data(payload) = &entry.payload else { return true };
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.settings.checkpoint_bytes;
         let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
         let bytes_then = CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len();
-        self.table.is_empty() || (!is_full && bytes_then <= arguments.partition.entry_bytes_max())
+        let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
+        let is_new_command = Entry::is_command(payload) && counts();
+        self.table.is_empty() || (!is_full && !is_new_command && bytes_then <= arguments.partition.entry_bytes_max())
     }
 
     /// Folds one entry. Sets it aside if it cannot be read, or if aggregators died folding it.
@@ -85,9 +96,17 @@ impl Filling {
         earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
-        let read = match Entry::checkpoint(&payload) {
-            Some(checkpoint) => check(checkpoint, arguments.partition.consumed().through).map(|()| None),
-            None => EventsEntry::decode(&payload).map(Some),
+        let read = match EntryBody::decode(&payload) {
+            Ok(EntryBody::Events(events)) => Ok(Some(events)),
+            Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
+            Ok(EntryBody::Command(entry)) => {
+                if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
+                    self.erasures.begin_with(&entry.command);
+                }
+                self.table.pass_command();
+                Ok(None)
+            }
+            Err(error) => Err(error),
         };
         let events = match read {
             Ok(Some(events)) => events,

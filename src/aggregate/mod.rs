@@ -14,6 +14,7 @@
 
 mod aggregator;
 mod arguments;
+mod erasures;
 mod filling;
 mod imports;
 mod messages;

@@ -2,7 +2,7 @@
 //!
 //! `src/node` implements it with `cluster::Replica` and the stored rollups, the tests with a log in memory.
 
-use crate::domain::{Acceptance, AppId, Hour};
+use crate::domain::{Acceptance, AppId, Expiry, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -36,6 +36,11 @@ pub trait Partition: Send + Sync + 'static {
 
     /// The offset and the watermark that applied checkpoints have reached.
     fn consumed(&self) -> Consumed;
+
+    /// The last expiry that they have carried out.
+    fn expiry(&self) -> Expiry {
+        Expiry::default()
+    }
 
     /// Some hours in which the app has a stored rollup: at least the nearest ones before `hour` and from it on. May read the disk.
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>>;

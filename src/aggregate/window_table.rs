@@ -112,6 +112,11 @@ impl WindowTable {
         self.entries += 1;
     }
 
+    /// Counts a command as an entry. Replicas carry it out with the checkpoint.
+    pub(super) fn pass_command(&mut self) {
+        self.entries += 1;
+    }
+
     /// Whether no entry was folded into it, so that there is nothing to checkpoint. Entries without events need a checkpoint too:
     /// the log and all replicas keep them until one has passed them.
     pub fn is_empty(&self) -> bool {

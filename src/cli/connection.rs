@@ -1,10 +1,12 @@
 //! Flags of the commands that talk to a cluster.
 
 use super::failure::Failure;
-use super::process::{tell, unless_empty};
+use super::process::{quoted, tell, unless_empty};
 use hourmark::client::Client;
 use hourmark::config::parse_duration;
 use std::time::Duration;
+
+const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
 
 /// Which servers to ask.
 #[derive(Debug, clap::Args)]
@@ -17,7 +19,7 @@ pub struct Connection {
         env = unless_empty("HOURMARK_SERVER"),
         hide_env_values = true,
         value_delimiter = ',',
-        default_value = "http://127.0.0.1:3600"
+        default_value = DEFAULT_SERVER
     )]
     servers: Vec<String>,
 }
@@ -26,6 +28,13 @@ impl Connection {
     /// The servers' addresses.
     pub fn servers(&self) -> &[String] {
         &self.servers
+    }
+
+    /// What another command needs to ask the same servers, with a blank before it.
+    pub fn flags(&self) -> String {
+        let usual = std::env::var("HOURMARK_SERVER").unwrap_or_else(|_| DEFAULT_SERVER.to_owned());
+        let servers = self.servers.join(",");
+        if servers == usual { String::new() } else { format!(" --server {}", quoted(&servers)) }
     }
 
     /// Creates a client of these servers. It prints a line to stderr when an answer takes long.

@@ -6,8 +6,10 @@ mod bench;
 mod body_format;
 mod cluster_view;
 mod completions;
+mod confirm;
 mod connection;
 mod dev;
+mod erase;
 mod failure;
 mod man;
 mod nodes;
@@ -16,6 +18,7 @@ mod process;
 mod query;
 mod runtime;
 mod send;
+mod settings;
 mod signals;
 #[cfg_attr(not(all(feature = "simulation", tokio_unstable)), path = "no_simulator.rs")]
 mod simulate;
@@ -56,6 +59,8 @@ enum Command {
     Dev(dev::Arguments),
     Send(send::Arguments),
     Query(query::Arguments),
+    Erase(erase::Arguments),
+    Settings(settings::Arguments),
     Status(status::Arguments),
     Verify(verify::Arguments),
     Drain(nodes::DrainArguments),
@@ -75,6 +80,8 @@ pub fn run() -> ExitCode {
         Command::Query(arguments) => block_on(query::run(&arguments)),
         // One task drives all connections, so one thread avoids that threads wake each other.
         Command::Bench(arguments) => block_on_runtime(&mut Builder::new_current_thread(), bench::run(&arguments)),
+        Command::Erase(arguments) => block_on(erase::run(&arguments)),
+        Command::Settings(arguments) => block_on(settings::run(&arguments)),
         Command::Status(arguments) => block_on(status::run(&arguments)),
         Command::Verify(arguments) => block_on(verify::run(&arguments)),
         Command::Drain(arguments) => block_on(nodes::drain(&arguments)),

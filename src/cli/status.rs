@@ -74,6 +74,7 @@ async fn own_views(view: &ClusterView) -> BTreeMap<u64, ClusterView> {
 #[derive(Debug, Serialize)]
 struct Status {
     cluster_id: String,
+    feature_level: Option<u16>,
     nodes: Vec<NodeStatus>,
     partitions: Vec<PartitionStatus>,
 }
@@ -89,6 +90,8 @@ struct NodeStatus {
     leads: usize,
     replicas: usize,
     disk_used_bytes: Option<u64>,
+    version: Option<String>,
+    feature_level: Option<u16>,
 }
 
 #[derive(Debug, Serialize)]
@@ -115,9 +118,12 @@ impl Status {
             leads: view.partitions.iter().filter(|partition| partition.leader == Some(node.id)).count(),
             replicas: view.partitions.iter().filter(|partition| partition.replicas.contains(&node.id)).count(),
             disk_used_bytes: own_views.get(&node.id).and_then(|own| own.disk_used_bytes),
+            version: node.version.clone(),
+            feature_level: node.feature_level,
         };
         Status {
             cluster_id: view.cluster_id.clone(),
+            feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
             partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
         }
@@ -126,8 +132,9 @@ impl Status {
     fn to_text(&self) -> String {
         let alive = self.nodes.iter().filter(|node| node.alive).count();
         let led = self.partitions.iter().filter(|partition| partition.leader.is_some()).count();
+        let level = self.feature_level.map_or(String::new(), |level| format!(", feature level {level}"));
         format!(
-            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led\n\n{}\n{}",
+            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}\n\n{}\n{}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),
@@ -137,7 +144,8 @@ impl Status {
     }
 
     fn nodes_table(&self) -> Table {
-        let mut table = Table::new(["node", "name", "http_addr", "cluster_addr", "alive", "leads", "replicas", "disk"]);
+        let mut table =
+            Table::new(["node", "name", "http_addr", "cluster_addr", "alive", "leads", "replicas", "disk", "version"]);
         table.rows.extend(self.nodes.iter().map(|node| {
             let disk = node.disk_used_bytes.and_then(|bytes| usize::try_from(bytes).ok());
             vec![
@@ -155,6 +163,7 @@ impl Status {
                 node.leads.to_string(),
                 node.replicas.to_string(),
                 disk.map_or(String::new(), rounded_bytes),
+                node.version.clone().unwrap_or_default(),
             ]
         }));
         table
@@ -215,9 +224,10 @@ mod tests {
 
     fn view(applied: u64, disk: Option<u64>) -> ClusterView {
         let view = json!({
-            "cluster_id": "c0ffee", "settings": {}, "disk_used_bytes": disk,
+            "cluster_id": "c0ffee", "settings": {}, "disk_used_bytes": disk, "feature_level": 2,
             "nodes": [
-                {"id": 1, "name": "node-1", "http_addr": "127.0.0.1:3600", "cluster_addr": "127.0.0.1:3601", "alive": true},
+                {"id": 1, "name": "node-1", "http_addr": "127.0.0.1:3600", "cluster_addr": "127.0.0.1:3601", "alive": true,
+                 "version": "0.2.0"},
                 {"id": 2, "name": "node-2", "http_addr": "127.0.0.1:3610", "cluster_addr": "127.0.0.1:3611", "alive": false},
             ],
             "partitions": [
@@ -234,9 +244,9 @@ mod tests {
         let own = BTreeMap::from([(1, view(100, Some(12 << 20))), (2, view(93, None))]);
         assert_eq!(
             Status::new(&view(100, None), &own).to_text(),
-            "cluster c0ffee: 1 of 2 nodes alive, 1 of 2 partitions led\n\n\
-             node  name    http_addr       cluster_addr    alive  leads  replicas  disk\n   \
-                1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB\n   \
+            "cluster c0ffee: 1 of 2 nodes alive, 1 of 2 partitions led, feature level 2\n\n\
+             node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
+                1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB  0.2.0\n   \
                 2  node-2  127.0.0.1:3610  127.0.0.1:3611  no         0         2\n\n\
              partition  leader  replicas  term  commit_offset  consumed_offset  lag_events  behind\n        \
                      0  1       1 2          3            100               90          12       7\n        \

@@ -21,7 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 ///
 /// Asks each node what its replicas hold. Replicas at the same `consumed_offset` must have the same digest, and of the
 /// events in the log each one is counted, a duplicate, in quarantine, or pending: behind `consumed_offset`, and counted at
-/// the next checkpoint. While events arrive, replicas stand at different offsets: they are asked again until they meet. Exit
+/// the next checkpoint. JSON also says how many of the counted were erased or have expired.
+///
+/// While events arrive, replicas stand at different offsets: they are asked again until they meet. Exit
 /// code 1: something differs, they did not meet in time, or a node did not answer and the others alone were compared.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -157,7 +159,7 @@ fn compare(mut replicas: Vec<Replica>) -> Comparison {
 /// Whether every event of the log is accounted for.
 fn is_balanced(digest: &Digest) -> bool {
     let parts = [digest.counted, digest.duplicate, digest.quarantined, digest.pending];
-    parts.into_iter().try_fold(0u64, u64::checked_add) == Some(digest.events)
+    parts.into_iter().try_fold(0u64, u64::checked_add) == Some(digest.events) && digest.erased <= digest.counted
 }
 
 fn show(comparison: &Comparison, format: Format) -> Outcome {
@@ -190,6 +192,10 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
         Format::Csv => table.to_csv(),
         Format::Json => json(comparison),
     })?;
+    let partitions = comparison.replicas.chunk_by(|one, next| one.digest.partition == next.digest.partition);
+    if let erased @ 1.. = partitions.map(|replicas| replicas[0].digest.erased).sum::<u64>() {
+        tell(format_args!("{erased} of the counted events were erased or have expired"));
+    }
     let silent = comparison.not_compared.iter().map(|name| format!("{name} did not answer: not compared"));
     let silent: Vec<_> = silent.collect();
     let message = match comparison.verdict {
@@ -216,6 +222,7 @@ mod tests {
 
     fn replica((node, partition, offset, digest): (u64, u16, u64, &str)) -> Replica {
         let digest = Digest {
+            erased: 0,
             partition,
             consumed_offset: Some(offset),
             digest: digest.to_owned(),

@@ -3,10 +3,12 @@
 mod app_id;
 mod calendar;
 mod counts;
+mod erasure;
 mod identity;
 mod quantile;
 mod ratio;
 mod response_time;
+mod retention;
 mod rfc3339;
 mod rollup;
 mod sketch;
@@ -14,9 +16,11 @@ mod time;
 
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
+pub use erasure::{Erased, Selection};
 pub use identity::{Acceptance, Identity, PRODUCER_ID_BYTES_MAX, ProducerId, Sequence, Verdict, Verdicts};
 pub use quantile::Quantile;
 pub use response_time::{NS_PER_MS, ResponseTime, ms_from_ns};
+pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Estimate, Rollup, Values};
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig};

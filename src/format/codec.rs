@@ -2,6 +2,8 @@
 
 use crate::domain::{EventTime, TimeLimits};
 use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// Why bytes could not be read as a layout: they are damaged, or of a newer version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -219,6 +221,14 @@ impl<'a> Reader<'a> {
         Ok(u128::from_le_bytes(bytes.try_into().expect("sixteen bytes were taken")))
     }
 
+    /// All that is left, as one value in postcard.
+    pub fn last_value<T: DeserializeOwned>(self) -> Result<T, Error> {
+        match postcard::take_from_bytes(self.rest) {
+            Ok((value, [])) => Ok(value),
+            _ => Err(self.invalid("content")),
+        }
+    }
+
     /// Checks that everything has been read.
     pub fn end(&self) -> Result<(), Error> {
         if self.rest.is_empty() { Ok(()) } else { Err(self.invalid("tail")) }
@@ -247,6 +257,11 @@ pub fn seal(mut bytes: Vec<u8>) -> Bytes {
     let checksum = checksum_of(&bytes);
     bytes[1..5].copy_from_slice(&checksum.to_le_bytes());
     bytes.into()
+}
+
+/// A sealed layout of one value in postcard.
+pub fn seal_value(version: u8, value: &impl Serialize) -> Bytes {
+    seal(postcard::to_extend(value, begin(version)).expect("memory is there"))
 }
 
 /// Checks version and checksum of a sealed layout, and returns a reader of the rest.

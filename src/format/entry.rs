@@ -1,9 +1,9 @@
-//! An entry of a partition's log: events, or a checkpoint.
+//! An entry of a partition's log: events, a checkpoint, or a command.
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | kind | 1 | 1 = events, 2 = checkpoint |
-//! | body | | an events entry (below) or a [checkpoint](super::checkpoint) |
+//! | kind | 1 | 1 = events, 2 = checkpoint, 3 = command |
+//! | body | | an events entry (below), a [checkpoint](super::checkpoint) or a [command](super::command) |
 //!
 //! An events entry carries parts of many requests. Replicas read only its header when they apply it; the aggregator reads the
 //! batches:
@@ -22,6 +22,7 @@
 use super::batch::BATCH_BYTES_MAX;
 use super::checkpoint::{Checkpoint, DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
+use super::command::{CommandEntry, Envelope};
 use crate::domain::{Identity, ProducerId, Sequence};
 use bytes::Bytes;
 
@@ -29,6 +30,7 @@ const LAYOUT: &str = "events entry";
 const VERSION: u8 = 1;
 const KIND_EVENTS: u8 = 1;
 const KIND_CHECKPOINT: u8 = 2;
+const KIND_COMMAND: u8 = 3;
 
 /// Largest entry in bytes. The deltas of the largest events entry must fit into one checkpoint, and that into the log.
 pub const ENTRY_BYTES_MAX: usize = 13 << 20;
@@ -53,6 +55,31 @@ pub enum Entry {
     Events(EventsEntry),
     /// An aggregator's progress.
     Checkpoint(Checkpoint),
+    /// What an operator or the retention asks for.
+    Command(CommandEntry),
+}
+
+/// An entry whose checkpoint, which may be large, is not read yet.
+#[derive(Debug)]
+pub enum EntryBody {
+    /// See [`Entry::Events`].
+    Events(EventsEntry),
+    /// The bytes of a [`Checkpoint`].
+    Checkpoint(Bytes),
+    /// See [`Entry::Command`].
+    Command(CommandEntry),
+}
+
+impl EntryBody {
+    /// Reads an entry. [`Error::Version`] if it is of a kind or version that a newer build may understand.
+    pub fn decode(bytes: &Bytes) -> Result<EntryBody, Error> {
+        match bytes.first() {
+            Some(&KIND_EVENTS) | None => EventsEntry::decode(bytes).map(EntryBody::Events),
+            Some(&KIND_CHECKPOINT) => Ok(EntryBody::Checkpoint(bytes.slice(1..))),
+            Some(&KIND_COMMAND) => CommandEntry::decode(&bytes[1..]).map(EntryBody::Command),
+            Some(kind) => Err(Error::Version("log entry", *kind)),
+        }
+    }
 }
 
 /// Events of many requests.
@@ -82,9 +109,23 @@ pub struct Part {
 impl Entry {
     /// Reads an entry. Batches are slices of `bytes`, and are not checked.
     pub fn decode(bytes: &Bytes) -> Result<Entry, Error> {
-        match Entry::checkpoint(bytes) {
-            Some(checkpoint) => Checkpoint::decode(checkpoint).map(Entry::Checkpoint),
-            None => EventsEntry::decode(bytes).map(Entry::Events),
+        match EntryBody::decode(bytes)? {
+            EntryBody::Events(events) => Ok(Entry::Events(events)),
+            EntryBody::Checkpoint(checkpoint) => Checkpoint::decode(&checkpoint).map(Entry::Checkpoint),
+            EntryBody::Command(command) => Ok(Entry::Command(command)),
+        }
+    }
+
+    /// Whether the encoded entry says that it is a command.
+    pub fn is_command(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&KIND_COMMAND)
+    }
+
+    /// The stamp in the envelope of an encoded entry, if it has one.
+    pub fn stamp_of(bytes: &[u8]) -> Option<u64> {
+        match bytes {
+            [KIND_COMMAND, command @ ..] => CommandEntry::decode(command).ok().map(|entry| entry.envelope.stamp_ms),
+            _ => EventsEntry::stamp_of(bytes),
         }
     }
 
@@ -97,18 +138,19 @@ impl Entry {
     pub fn encode(&self) -> Bytes {
         match self {
             Entry::Events(events) => events.encode(),
-            Entry::Checkpoint(checkpoint) => {
-                let body = checkpoint.encode();
-                let mut out = Vec::with_capacity(1 + body.len());
-                out.push(KIND_CHECKPOINT);
-                out.extend_from_slice(&body);
-                out.into()
-            }
+            Entry::Checkpoint(checkpoint) => [&[KIND_CHECKPOINT], &checkpoint.encode()[..]].concat().into(),
+            Entry::Command(command) => [&[KIND_COMMAND], &command.encode()[..]].concat().into(),
         }
     }
 }
 
 impl EventsEntry {
+    /// The entry without its events.
+    pub fn envelope(&self) -> Envelope {
+        let identities = self.parts.iter().map(|part| part.identity.clone()).collect();
+        Envelope { edge: self.edge, edge_sequence: self.edge_sequence, stamp_ms: self.stamp_ms, identities }
+    }
+
     /// How many events all parts have.
     pub fn events(&self) -> u64 {
         self.parts.iter().map(|part| u64::from(part.events)).sum()

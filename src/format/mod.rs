@@ -7,9 +7,11 @@ mod batch;
 mod block;
 mod checkpoint;
 pub mod codec;
+mod command;
 mod entry;
 #[cfg(test)]
 pub mod golden;
+mod level;
 mod reads;
 mod rollup;
 mod token;
@@ -18,7 +20,9 @@ pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
 pub use block::{Block, Encoded, Unpacked};
 pub use checkpoint::{Checkpoint, CheckpointAnswer, CheckpointReader, Consumed, DELTA_RATIO, Quarantined, Tally};
 pub use codec::Error;
-pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EventsEntry, PARTS_MAX, Part};
+pub use command::{Command, CommandEntry, Envelope};
+pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
+pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS};
 pub use reads::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt, StoredHours,
     StoredSummary,

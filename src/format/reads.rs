@@ -42,6 +42,8 @@ pub struct StoredAt {
     pub watermark_ms: u64,
     /// Time since `consumed` moved, or since the replica last knew of no event after it.
     pub age: Duration,
+    /// The revision of an hour that has no stored rollup: above that of all that were erased.
+    pub revision_floor: u64,
 }
 
 /// Stored hours of an app.

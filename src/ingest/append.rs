@@ -1,6 +1,6 @@
 //! What ingestion needs of the log: the partition of each slot, and a durable append.
 
-use crate::domain::CLOCK_AHEAD_MAX_MS;
+use crate::domain::{CLOCK_AHEAD_MAX_MS, Expiry};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::PartitionId;
@@ -12,6 +12,11 @@ use tokio::time::Instant;
 pub trait Append: Send + Sync + 'static {
     /// The partition of each slot, [`crate::domain::SLOTS`] of them.
     fn slots(&self) -> Arc<[PartitionId]>;
+
+    /// Which hours the log's replicas no longer keep; `None` if they keep all.
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        None
+    }
 
     /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
     /// ([`crate::domain::Verdicts`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same

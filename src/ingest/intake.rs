@@ -9,13 +9,15 @@
 //! partition has not refused, but also if it has answered "duplicate": so a retry completes what an interrupted attempt has left out.
 //!
 //! Which event times are accepted depends on the clock. So the home partition remembers the time limits of the first attempt, and a
-//! retry is read with those: it refuses the same lines, and accepts the same events.
+//! retry is read with those: it refuses the same lines, and accepts the same events. The retention is always the current one,
+//! but the limits keep out what had expired at first, as far as it is older than all that was accepted.
 
 use super::admission::{Admission, Overloaded, Permit};
 use super::append::{Append, AppendError};
 use super::batcher::{Batcher, Outcome};
 use super::body::{self, Body, DecompressError, Encoding};
 use super::buffers::{BufferPool, BuilderPool};
+use super::expired::Expired;
 use super::reason::Rejections;
 use super::request::{BatchTooLarge, PartitionEvents, Request};
 use crate::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Identity, ProducerId, Sequence, TimeLimits, Verdict};
@@ -246,9 +248,11 @@ impl Shared {
         assert_eq!(body.encoding, Encoding::Identity, "only a decompressed body can be read");
         let mut hasher = Xxh3Default::new();
         let on_block = &mut |block: &[u8]| hasher.update(block);
+        let expiry = self.append.expiry();
+        let expired = Expired::by(expiry.as_deref());
         let request = self
             .builders
-            .with(|builder| Request::read_with(builder, &body.bytes, body.format, limits, slots, on_block))?;
+            .with(|builder| Request::read_with(builder, &body.bytes, body.format, limits, expired, slots, on_block))?;
         hasher.update(body.format.hash_suffix());
         Ok((request, hasher.digest()))
     }
@@ -282,17 +286,25 @@ impl Delivery<'_> {
     ) -> Result<(Request, Identity, Receipt), Error> {
         let slots = self.intake.shared.append.slots();
         let home = slots[usize::from(producer.slot())];
+        let expiry = self.intake.shared.append.expiry();
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
         let mut identity = Identity { producer, sequence, body_hash, limits };
+        if let Some(expiry) = expiry.filter(|_| request.rejections.count > 0) {
+            let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
+            identity.limits.earliest = limits.earliest.max(kept_from);
+        }
         let part = request.take(home);
         let mut events = part.events;
         let outcome = self.send(part, Some(identity.clone())).await?;
-        if let Verdict::Duplicate { limits, .. } = outcome.verdict
-            && limits != identity.limits
+        if let Verdict::Duplicate { limits: first, .. } = outcome.verdict
+            && first != identity.limits
         {
             // A retry must consist of the same events as the first attempt, in all partitions.
-            (request, _) = self.intake.read(body, limits, slots).await?;
-            identity.limits = limits;
+            // Lines that are still expired are left to the retention, so that they get its code again.
+            let is_longer_now = identity.limits.earliest < first.earliest;
+            let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
+            (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots).await?;
+            identity.limits = first;
             events = request.take(home).events;
         }
         let mut receipt = Receipt::default();

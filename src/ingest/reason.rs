@@ -55,6 +55,8 @@ pub enum Reason {
     ResponseTimeOutOfRange,
     /// Below zero.
     Negative,
+    /// In an hour that the retention of its app no longer keeps.
+    Expired,
 }
 
 impl Reason {
@@ -77,6 +79,7 @@ impl Reason {
             Reason::BadResponseTime => "bad_response_time",
             Reason::ResponseTimeOutOfRange => "response_time_out_of_range",
             Reason::Negative => "negative",
+            Reason::Expired => "expired",
         }
     }
 
@@ -90,7 +93,9 @@ impl Reason {
             | Reason::NotAnObject => None,
             Reason::DuplicateField(field) | Reason::MissingField(field) => Some(field),
             Reason::BadAppId => Some(Field::AppId),
-            Reason::BadTimestamp | Reason::TimestampOutOfRange | Reason::TimestampInFuture => Some(Field::Timestamp),
+            Reason::BadTimestamp | Reason::TimestampOutOfRange | Reason::TimestampInFuture | Reason::Expired => {
+                Some(Field::Timestamp)
+            }
             Reason::BadResponseTime | Reason::ResponseTimeOutOfRange | Reason::Negative => Some(Field::ResponseTime),
         }
     }
@@ -113,6 +118,7 @@ impl fmt::Display for Reason {
             Reason::BadResponseTime => "response_time_ms must be a JSON number",
             Reason::ResponseTimeOutOfRange => "response_time_ms must be at most 1e11",
             Reason::Negative => "response_time_ms must not be below zero",
+            Reason::Expired => "timestamp is older than the retention of this app: see `hourmark settings`",
         })
     }
 }

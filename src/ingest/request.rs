@@ -1,10 +1,11 @@
 //! Reads the body of a request into one batch for each partition, and the list of refused lines.
 
 use super::body::Format;
+use super::expired::Expired;
 use super::ndjson::check_time;
 use super::reason::{Reason, Rejections};
 use super::text::TextReader;
-use crate::domain::{TimeLimits, slot_of};
+use crate::domain::{EventTime, TimeLimits, slot_of};
 use crate::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
 use bytes::Bytes;
 use cluster::PartitionId;
@@ -30,6 +31,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// The time of its oldest event.
+    pub fn oldest(&self) -> Option<EventTime> {
+        self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
+    }
+
     /// Removes and returns the events of one partition; there may be none.
     pub fn take(&mut self, partition: PartitionId) -> PartitionEvents {
         match self.partitions.iter().position(|part| part.partition == partition) {
@@ -58,7 +64,7 @@ impl Request {
         limits: TimeLimits,
         slots: &[PartitionId],
     ) -> Result<Request, BatchTooLarge> {
-        Request::read_with(&mut BatchBuilder::default(), body, format, limits, slots, &mut |_| {})
+        Request::read_with(&mut BatchBuilder::default(), body, format, limits, Expired::default(), slots, &mut |_| {})
     }
 
     /// [`Request::read`] with the memory of `builder`, which is cleared first and empty on return.
@@ -70,6 +76,7 @@ impl Request {
         body: &[u8],
         format: Format,
         limits: TimeLimits,
+        expired: Expired<'_>,
         slots: &[PartitionId],
         on_block: &mut dyn FnMut(&[u8]),
     ) -> Result<Request, BatchTooLarge> {
@@ -77,10 +84,10 @@ impl Request {
         let partition_of = |app_id: &str| slots[usize::from(slot_of(app_id))].0;
         let (batches, rejections) = match format {
             Format::Lines => {
-                let rejections = TextReader::new(builder, limits, on_block).read_lines(body);
+                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_lines(body);
                 (builder.finish_by(partition_of), rejections)
             }
-            Format::Json => match TextReader::new(builder, limits, on_block).read_json(body) {
+            Format::Json => match TextReader::new(builder, limits, on_block).refusing(expired).read_json(body) {
                 Ok(rejections) => (builder.finish_by(partition_of), rejections),
                 Err(reason) => {
                     builder.clear();
@@ -90,7 +97,7 @@ impl Request {
             Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
             Format::Batch => {
                 on_block(body);
-                read_batch(body, limits, partition_of)
+                read_batch(body, limits, expired, partition_of)
             }
         };
         if let Some((_, _, batch)) = batches.iter().find(|(_, _, batch)| batch.len() > BATCH_BYTES_MAX) {
@@ -112,18 +119,32 @@ fn refused(reason: Reason) -> (Batches, Rejections) {
 }
 
 /// Checks a batch that a client has made. A refused event is listed by its position in the batch, from 1.
-fn read_batch(body: &[u8], limits: TimeLimits, partition_of: impl Fn(&str) -> u16) -> (Batches, Rejections) {
+fn read_batch(
+    body: &[u8],
+    limits: TimeLimits,
+    expired: Expired<'_>,
+    partition_of: impl Fn(&str) -> u16,
+) -> (Batches, Rejections) {
     if body.is_empty() {
         return (Vec::new(), Rejections::default());
     }
     let Ok(batch) = Batch::decode(body) else { return refused(Reason::InvalidBatch) };
-    let mut rejections = Rejections::default();
-    for (number, time) in (1..).zip(batch.times()) {
-        if let Err(reason) = check_time(&limits, time.0) {
-            rejections.add(number, reason);
-        }
+    if batch.times().all(|time| check_time(&limits, time.0).is_ok() && !expired.may_contain(time)) {
+        return (batch.split_by(partition_of, |_, _| true), Rejections::default());
     }
-    (batch.split_by(partition_of, |time| check_time(&limits, time.0).is_ok()), rejections)
+    let refusal = |app: &str, time: EventTime| {
+        check_time(&limits, time.0).err().or(expired.contains(app.as_bytes(), time).then_some(Reason::Expired))
+    };
+    let (mut rejections, mut number) = (Rejections::default(), 0);
+    batch.for_each_app(|app, events| {
+        for (time, _) in events {
+            number += 1;
+            if let Some(reason) = refusal(app, *time) {
+                rejections.add(number, reason);
+            }
+        }
+    });
+    (batch.split_by(partition_of, |app, time| refusal(app, time).is_none()), rejections)
 }
 
 #[cfg(test)]
@@ -246,7 +267,9 @@ mod tests {
             let mut shown = Vec::new();
             let on_block = &mut |block: &[u8]| shown.extend_from_slice(block);
             let builder = &mut BatchBuilder::default();
-            let request = Request::read_with(builder, &body, format, TimeLimits::NONE, &slots(4), on_block).unwrap();
+            let request =
+                Request::read_with(builder, &body, format, TimeLimits::NONE, Expired::default(), &slots(4), on_block)
+                    .unwrap();
             assert!(shown == body, "{format:?} of {events}");
             assert_eq!(request.events(), events);
         }
@@ -279,13 +302,29 @@ mod tests {
         for (body, format) in
             [(&long, Format::Lines), (&short, Format::Lines), (&flawed, Format::Json), (&short, Format::Lines)]
         {
-            let again = Request::read_with(&mut builder, body.as_bytes(), format, limits, &slots, &mut |_| {});
+            let again = Request::read_with(
+                &mut builder,
+                body.as_bytes(),
+                format,
+                limits,
+                Expired::default(),
+                &slots,
+                &mut |_| {},
+            );
             assert_eq!(again, Request::read(body.as_bytes(), format, limits, &slots));
             assert!(builder.is_empty());
         }
         builder.add("left", EventTime(1), ResponseTime(1));
-        let again =
-            Request::read_with(&mut builder, short.as_bytes(), Format::Lines, limits, &slots, &mut |_| {}).unwrap();
+        let again = Request::read_with(
+            &mut builder,
+            short.as_bytes(),
+            Format::Lines,
+            limits,
+            Expired::default(),
+            &slots,
+            &mut |_| {},
+        )
+        .unwrap();
         assert_eq!(again.events(), 2);
     }
 

@@ -3,6 +3,7 @@
 //! Events go straight into a [`BatchBuilder`]. Refused lines are counted and the first ones listed, each with its number from 1: blank
 //! lines count, the elements of an array count one by one, and a single object is line 1.
 
+use super::expired::Expired;
 use super::ndjson::{Event, Parser};
 use super::reason::{Reason, Rejections};
 use crate::domain::TimeLimits;
@@ -19,6 +20,7 @@ const BLOCK_BYTES: usize = 64 * 1024;
 pub struct TextReader<'r> {
     builder: &'r mut BatchBuilder,
     parser: Parser,
+    expired: Expired<'r>,
     rejections: Rejections,
     on_block: &'r mut dyn FnMut(&[u8]),
 }
@@ -30,7 +32,18 @@ impl<'r> TextReader<'r> {
         limits: TimeLimits,
         on_block: &'r mut dyn FnMut(&[u8]),
     ) -> TextReader<'r> {
-        TextReader { builder, parser: Parser::new(limits), rejections: Rejections::default(), on_block }
+        TextReader {
+            builder,
+            parser: Parser::new(limits),
+            expired: Expired::default(),
+            rejections: Rejections::default(),
+            on_block,
+        }
+    }
+
+    /// Refuses these events, too.
+    pub fn refusing(self, expired: Expired<'r>) -> TextReader<'r> {
+        TextReader { expired, ..self }
     }
 
     /// Reads one event a line.
@@ -44,13 +57,14 @@ impl<'r> TextReader<'r> {
                 number += 1;
                 // Most lines have the form of the line before them and an app id that the builder knows already.
                 if let Some((event, next)) = self.parser.like_previous(rest)
+                    && !self.expired.contains(event.app_id, event.time)
                     && self.builder.add_known(event.app_id, event.time, event.response_time)
                 {
                     rest = next;
                     continue;
                 }
                 let (line, next) = self.parser.first_line(rest);
-                add(self.builder, &mut self.rejections, number, line);
+                add(self.builder, self.expired, &mut self.rejections, number, line);
                 rest = next;
             }
         }
@@ -66,7 +80,7 @@ impl<'r> TextReader<'r> {
         match body.trim_ascii_start() {
             [] => {}
             [b'[', ..] => self.read_array(body)?,
-            object => add(self.builder, &mut self.rejections, 1, self.parser.line(object)),
+            object => add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object)),
         }
         Ok(self.rejections)
     }
@@ -80,8 +94,17 @@ impl<'r> TextReader<'r> {
 }
 
 /// Adds the event or the refusal of a line; a blank line has neither.
-fn add(builder: &mut BatchBuilder, rejections: &mut Rejections, number: u64, line: Result<Option<Event<'_>>, Reason>) {
+fn add(
+    builder: &mut BatchBuilder,
+    expired: Expired<'_>,
+    rejections: &mut Rejections,
+    number: u64,
+    line: Result<Option<Event<'_>>, Reason>,
+) {
     match line {
+        Ok(Some(event)) if expired.contains(event.app_id.as_bytes(), event.time) => {
+            rejections.add(number, Reason::Expired);
+        }
         Ok(Some(event)) => builder.add(&event.app_id, event.time, event.response_time),
         Ok(None) => {}
         Err(reason) => rejections.add(number, reason),
@@ -99,11 +122,11 @@ impl<'a> Visitor<'a> for Elements<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
-        let TextReader { builder, parser, rejections, .. } = self.0;
+        let TextReader { builder, parser, expired, rejections, .. } = self.0;
         let mut number = 0;
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
             number += 1;
-            add(builder, rejections, number, parser.line(element.get().as_bytes()));
+            add(builder, *expired, rejections, number, parser.line(element.get().as_bytes()));
         }
         Ok(())
     }

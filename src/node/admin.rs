@@ -75,7 +75,7 @@ impl Source for NodeSource {
     async fn digests(&self) -> Result<Vec<Digest>, String> {
         let partitions = self.store.partitions().into_iter();
         let digests = partitions.map(|partition| {
-            let Account { digest, events, tally, pending } = partition.account();
+            let Account { digest, events, tally, pending, erased } = partition.account();
             Digest {
                 partition: partition.id().0,
                 consumed_offset: digest.consumed.map(|offset| offset.0),
@@ -85,6 +85,7 @@ impl Source for NodeSource {
                 duplicate: tally.duplicate,
                 quarantined: tally.quarantined,
                 pending,
+                erased,
             }
         });
         Ok(digests.collect())

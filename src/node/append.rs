@@ -1,5 +1,7 @@
 //! Implements the log that `ingest` appends to.
 
+use super::retention::CurrentExpiry;
+use crate::domain::Expiry;
 use crate::ingest::{Append, AppendError};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -8,16 +10,23 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Appends entries through the cluster.
-pub struct ClusterAppend(pub Cluster);
+pub struct ClusterAppend {
+    pub cluster: Cluster,
+    pub expiry: CurrentExpiry,
+}
 
 #[async_trait]
 impl Append for ClusterAppend {
     fn slots(&self) -> Arc<[PartitionId]> {
-        self.0.slots()
+        self.cluster.slots()
+    }
+
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        self.expiry.get()
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
-        match self.0.append(partition, entry, deadline).await {
+        match self.cluster.append(partition, entry, deadline).await {
             Ok(appended) => Ok(appended.answer),
             Err(cluster::AppendError::TooLarge) => Err(AppendError::TooLarge),
             // A partition's state machine refuses entries for this reason only.

@@ -1,5 +1,6 @@
 //! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
 
+use super::outcomes;
 use super::settings::ClusterSettings;
 use crate::admin::Starting;
 use crate::metrics::StoreMetrics;
@@ -100,6 +101,9 @@ impl Host for ProductHost {
     }
 
     async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes {
+        if let Some(store) = self.store.get().filter(|_| outcomes::is_question(&request)) {
+            return outcomes::serve(store, partition, &request).await;
+        }
         match self.led.get() {
             Some(led) => led.serve(partition, &request).await,
             None => query::answer_while_starting(),

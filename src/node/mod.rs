@@ -6,17 +6,22 @@
 
 mod admin;
 mod append;
+mod commands;
+mod erasing;
 mod host;
 mod housekeeping;
+mod outcomes;
 mod partition;
 #[cfg(debug_assertions)]
 mod planted;
 mod reads;
+mod retention;
 mod settings;
 
-use crate::admin::Starting;
+use crate::admin::{Eraser, Starting};
 use crate::aggregate::{self, Aggregation};
 use crate::config::Config;
+use crate::format::FEATURE_LEVEL;
 use crate::http::{self, BoundServer, Limits};
 use crate::ingest::{self, Intake};
 use crate::metrics::Metrics;
@@ -26,9 +31,12 @@ use admin::NodeSource;
 use append::ClusterAppend;
 use cluster::environment::Environment;
 use cluster::{Cluster, log::LogConfig};
+use commands::Commands;
+use erasing::Erasing;
 use host::ProductHost;
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
+use retention::CurrentExpiry;
 use settings::ClusterSettings;
 use std::sync::Arc;
 use std::time::Duration;
@@ -154,7 +162,9 @@ impl Node {
         let query =
             Query::new(partitions(&cluster), stored, environment.tasks.clone(), query_settings, metrics.query.clone());
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let append = append(&cluster, environment);
+        let expiry = CurrentExpiry::new(&cluster, environment);
+        let eraser = start_erasing(config, environment, &cluster, &store, expiry.clone());
+        let append = append(ClusterAppend { cluster: cluster.clone(), expiry }, environment);
         let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
@@ -164,7 +174,8 @@ impl Node {
             environment: environment.clone(),
         };
         let admin = crate::admin::endpoints(Arc::new(source), metrics);
-        let endpoints = [ingest::endpoints(intake), query::endpoints(query), admin];
+        let endpoints =
+            [ingest::endpoints(intake), query::endpoints(query), admin, crate::admin::erase_endpoints(eraser)];
         server.switch(http::assemble(endpoints));
         let ready = Ready { node_name: cluster.node_name(), http_address, cluster_address: cluster.cluster_address() };
         Ok(Node { ready, cluster, aggregation, store, server })
@@ -210,9 +221,25 @@ async fn start_aggregation(
         .map_err(|error| Error::Failed(format!("starting the aggregation: {error}")))
 }
 
+fn start_erasing(
+    config: &Config,
+    environment: &Environment,
+    cluster: &Cluster,
+    store: &Store,
+    expiry: CurrentExpiry,
+) -> Arc<dyn Eraser> {
+    let commands = Arc::new(Commands::new(cluster, environment, expiry.clone()));
+    let erasing = Erasing { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), expiry };
+    erasing.start(environment, config.write_out_interval);
+    #[cfg(debug_assertions)]
+    let commands = planted::eraser(commands);
+    commands
+}
+
 fn cluster_config(config: &Config, http_address: &str) -> cluster::Config {
     let is_named = !config.node_name.is_empty();
     cluster::Config {
+        build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level: FEATURE_LEVEL },
         node_name: if is_named { config.node_name.clone() } else { config.first_name() },
         keeps_name: !is_named,
         http_address: http_address.to_owned(),
@@ -238,13 +265,13 @@ fn cluster_config(config: &Config, http_address: &str) -> cluster::Config {
 }
 
 #[cfg(not(debug_assertions))]
-fn append(cluster: &Cluster, _: &Environment) -> Arc<dyn ingest::Append> {
-    Arc::new(ClusterAppend(cluster.clone()))
+fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn ingest::Append> {
+    Arc::new(append)
 }
 
 #[cfg(debug_assertions)]
-fn append(cluster: &Cluster, environment: &Environment) -> Arc<dyn ingest::Append> {
-    planted::append(ClusterAppend(cluster.clone()), environment.tasks.clone())
+fn append(append: ClusterAppend, environment: &Environment) -> Arc<dyn ingest::Append> {
+    planted::append(append, environment.tasks.clone())
 }
 
 #[cfg(not(debug_assertions))]

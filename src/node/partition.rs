@@ -1,7 +1,7 @@
 //! Implements the partition that `aggregate` reads and checkpoints: a replica of the log with its state machine.
 
 use crate::aggregate::{self, ProposeError};
-use crate::domain::{Acceptance, AppId, Hour};
+use crate::domain::{Acceptance, AppId, Expiry, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use crate::rollup::PartitionState;
 use async_trait::async_trait;
@@ -54,6 +54,10 @@ impl aggregate::Partition for LedPartition {
 
     fn consumed(&self) -> Consumed {
         self.state.consumed()
+    }
+
+    fn expiry(&self) -> Expiry {
+        self.state.expiry()
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>> {

@@ -24,7 +24,7 @@ pub struct HourAnswer {
     pub hour: String,
     /// Whether the hour's numbers may still change.
     pub state: HourState,
-    /// How many checkpoints have changed the stored rollup.
+    /// Grows with each change of the stored rollup, also across an erasure.
     #[schema(example = 7)]
     pub revision: u64,
     /// Its numbers.

@@ -105,7 +105,8 @@ impl LedPartitions {
         };
         let deltas = open.tables.iter().flat_map(|table| &table.deltas);
         for (hour, delta) in deltas.filter(|(hour, _)| *hour < end) {
-            Arc::make_mut(rows.entry(*hour).or_default()).rollup.merge(delta, &self.sketch);
+            let empty = || Arc::new(StoredRollup { revision: stored.at.revision_floor, rollup: Rollup::default() });
+            Arc::make_mut(rows.entry(*hour).or_insert_with(empty)).rollup.merge(delta, &self.sketch);
         }
         let is_known = stored.is_known || open.tables.iter().any(|table| table.is_known);
         let has_more = stored.has_more || rows.len() > selection.hours_max;

@@ -31,11 +31,11 @@ pub enum HourState {
 
 /// Identifies one state of an hour's numbers: answers with equal versions are equal.
 ///
-/// For one app and hour the count alone says which events are included, because a partition's events are folded in the order of
-/// the log. The other fields are there because answers show them too.
+/// For one app and hour, revision and count say which events are included: a partition's events are folded in the order of the log,
+/// and an hour that was erased comes back with a higher revision. The other fields are there because answers show them too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// How many checkpoints have changed the stored rollup.
+    /// Grows with each checkpoint that changes the stored rollup.
     pub revision: u64,
     /// Events, in stored rows and open windows together.
     pub count: u64,

@@ -179,7 +179,7 @@ impl Fake {
     }
 
     fn at(&self, watermark_ms: u64) -> StoredAt {
-        StoredAt { consumed: *self.consumed.borrow(), watermark_ms, age: Duration::from_millis(250) }
+        StoredAt { consumed: *self.consumed.borrow(), watermark_ms, age: Duration::from_millis(250), revision_floor: 0 }
     }
 
     fn apps_of<T>(&self, rows: &Rows<T>, partition: PartitionId, selection: &AppSelection) -> AppsPage {

@@ -4,17 +4,18 @@
 //! are applied, so that no ack waits for them. The merged rows are put in place in one last step, so that reads see all of a
 //! checkpoint or nothing.
 
+use super::erase::Erasing;
 use super::error::Error;
-use super::identities::Header;
+use super::identities::Decision;
 use super::keys;
 use super::quarantine;
 use super::recent::{AppRows, Recent};
 use super::recent_row::RecentRow;
 use super::state::{Condition, DeltaCounts, Inner, PartitionState, Shared};
-use super::summary::row_hash;
-use super::tail::{EntryKind, Events, TailEntry};
-use crate::domain::{AppId, CLOCK_AHEAD_MAX_MS, Hour, Rollup};
-use crate::format::{Checkpoint, CheckpointAnswer, CheckpointReader, Entry, EventsEntry, StoredRollup};
+use super::tail::{EntryKind, Enveloped, TailEntry};
+use super::tombstones::Tombstones;
+use crate::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
+use crate::format::{self, Checkpoint, CheckpointAnswer, CheckpointReader, Entry, EntryBody, Envelope, StoredRollup};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{
@@ -34,9 +35,9 @@ impl StateMachine for PartitionState {
         self.shared.lock().durable.clone()
     }
 
-    /// The answer is [`crate::domain::Verdicts`] in postcard for events, a [`CheckpointAnswer`] for a checkpoint, and empty for
-    /// anything else. An entry that cannot be read has the same bytes on every replica, so all of them count nothing of it. The
-    /// aggregator sets it aside.
+    /// The answer is [`crate::domain::Verdicts`] in postcard for events and commands, a [`CheckpointAnswer`] for a checkpoint, and
+    /// empty for anything else. An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to
+    /// every replica and build, so all of them count nothing of it, and the aggregator sets it aside.
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
         match self.shared.begin(entry)? {
             Begun::Done(answer) => Ok(answer),
@@ -52,7 +53,9 @@ impl StateMachine for PartitionState {
     fn pace(&self, payload: &Bytes) -> Pace {
         match Entry::checkpoint(payload) {
             None => Pace::Quick,
-            Some(checkpoint) if checkpoint.len() < LONG_BYTES => Pace::InTurn,
+            Some(checkpoint) if checkpoint.len() < LONG_BYTES && !self.shared.lock().tail.has_commands() => {
+                Pace::InTurn
+            }
             Some(_) => Pace::Long,
         }
     }
@@ -67,7 +70,7 @@ impl StateMachine for PartitionState {
     /// makes all replicas forget producers and seal hours too early.
     fn admits(&self, payload: &Bytes) -> bool {
         let latest = self.shared.environment.clock.now_ms().saturating_add(CLOCK_AHEAD_MAX_MS);
-        let stamp = EventsEntry::stamp_of(payload).filter(|stamp| *stamp > latest);
+        let stamp = Entry::stamp_of(payload).filter(|stamp| *stamp > latest);
         if let Some(stamp_ms) = stamp {
             tracing::warn!(partition = %self.shared.id, stamp_ms, "refused an entry of a node whose clock is far ahead");
         }
@@ -105,19 +108,26 @@ impl Shared {
             return Ok(Begun::Done(Bytes::new()));
         };
         let bytes = payload.len() as u64;
-        let read = match Entry::checkpoint(&payload) {
-            Some(checkpoint) => CheckpointReader::new(payload.slice_ref(checkpoint))
-                .map(|reader| self.begin_checkpoint(position, bytes, reader)),
-            None => EventsEntry::decode(&payload).map(|entry| self.apply_events(position, bytes, &entry)),
-        };
-        Ok(read.unwrap_or_else(|error| {
+        let read = EntryBody::decode(&payload).and_then(|body| match body {
+            EntryBody::Checkpoint(body) => Ok(self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?)),
+            EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
+                Enveloped::of(&entry, envelope, decision)
+            })),
+            EntryBody::Command(entry) => Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
+                Enveloped::of_command(entry.command, envelope, decision)
+            })),
+        });
+        read.or_else(|error| {
+            if matches!(error, format::Error::Version(..)) || Entry::is_command(&payload) {
+                return Err(Error::UnknownEntry(error));
+            }
             self.lock().push(TailEntry { position, bytes, kind: EntryKind::Other });
-            Begun::Done(self.unreadable(position, &error))
-        }))
+            Ok(Begun::Done(self.unreadable(position, &error)))
+        })
     }
 
     /// The answer to an entry that cannot be read.
-    fn unreadable(&self, position: LogPosition, error: &crate::format::Error) -> Bytes {
+    fn unreadable(&self, position: LogPosition, error: &format::Error) -> Bytes {
         tracing::error!(partition = %self.id, %position, %error, "an entry of the log cannot be read");
         Bytes::new()
     }
@@ -132,12 +142,16 @@ impl Shared {
     }
 
     /// Decides which parts of an entry count, and adds it to the tail.
-    fn apply_events(&self, position: LogPosition, bytes: u64, entry: &EventsEntry) -> Begun {
-        let header = Header::of(entry);
+    fn decide(
+        &self,
+        position: LogPosition,
+        bytes: u64,
+        envelope: Envelope,
+        decided: impl FnOnce(Envelope, &Decision) -> Enveloped,
+    ) -> Begun {
         let mut inner = self.lock();
-        let decision = inner.identities_at_applied.decide(position.offset.0, &header);
-        let events = Events::of(entry, header, &decision);
-        inner.push(TailEntry { position, bytes, kind: EntryKind::Events(events) });
+        let decision = inner.identities_at_applied.decide(position.offset.0, &envelope);
+        inner.push(TailEntry { position, bytes, kind: EntryKind::Enveloped(decided(envelope, &decision)) });
         drop(inner);
         Begun::Done(postcard::to_allocvec(decision.verdicts()).expect("memory is there").into())
     }
@@ -152,15 +166,20 @@ impl Shared {
         let mut inner = self.lock();
         let is_applied = inner.applies(position.offset, checkpoint.head());
         inner.push(TailEntry { position, bytes, kind: EntryKind::Other });
-        let generation = inner.generation;
-        drop(inner);
         if !is_applied {
             return Begun::Done(CheckpointAnswer::Skipped.encode());
         }
+        let erasures = &inner.summary.erasures;
+        let command = inner.tail.next_command().filter(|(offset, _)| offset.0 <= checkpoint.head().through);
+        let erasing = command.map(|(offset, command)| Erasing::new(offset, Arc::clone(command), &erasures.expiry));
         Begun::Deferred(Box::new(Merging {
             shared: Arc::clone(self),
             position,
-            generation,
+            generation: inner.generation,
+            expiry: erasing.as_ref().and_then(Erasing::expiry).unwrap_or(&erasures.expiry).clone(),
+            revision_floor: erasures.revision_floor,
+            tombstones: inner.tombstones.clone(),
+            erasing,
             checkpoint,
             counts: DeltaCounts::default(),
             merged: Merged::default(),
@@ -185,12 +204,17 @@ impl Shared {
         };
         // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
         if checked.is_ok() {
+            merged.erasing.iter().for_each(|erasing| erasing.remove_from(&mut recent));
             merged.apps.into_iter().for_each(|rows| recent.put(rows));
         }
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
             inner.summary.rows_digest ^= merged.digest;
             inner.summary.rollups += merged.new_rows;
+            inner.summary.erasures.events += merged.expired_events;
+            if let Some(erasing) = merged.erasing {
+                erasing.finish(&mut inner);
+            }
             inner.quarantine(checkpoint, &mut recent);
             inner.recent_dirty = recent.dirty();
             inner.consume(checkpoint)
@@ -229,6 +253,12 @@ struct Merging {
     shared: Arc<Shared>,
     position: LogPosition,
     generation: keys::Generation,
+    /// The command that comes before the deltas, until it has read what it erases.
+    erasing: Option<Erasing>,
+    /// This and the next two are as that command leaves them.
+    expiry: Expiry,
+    revision_floor: u64,
+    tombstones: Tombstones,
     checkpoint: CheckpointReader<Bytes>,
     /// How many events the deltas count so far.
     counts: DeltaCounts,
@@ -261,6 +291,16 @@ impl DeferredWork for Merging {
 
 impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
+        if let Some(erasing) = &mut self.erasing {
+            if erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader())? {
+                return Ok(None);
+            }
+            if let Some(tombstone) = erasing.tombstone() {
+                self.revision_floor = self.revision_floor.max(tombstone.revision_floor);
+                self.tombstones.0.push(Arc::new(tombstone));
+            }
+            self.merged.erasing = self.erasing.take();
+        }
         let mut apps: Vec<(AppId, Vec<(Hour, Rollup)>)> = Vec::new();
         let mut read = 0;
         while read < STEP_DELTAS {
@@ -283,7 +323,14 @@ impl Merging {
     }
 
     /// Merges an app's deltas with their rows. Holds the lock of `recent` only to look the rows up.
-    fn merge(&mut self, app: AppId, deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
+    fn merge(&mut self, app: AppId, mut deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
+        // They were on their way when their hours expired.
+        let horizon = self.expiry.horizon(app.as_str().as_bytes());
+        let expired = deltas.drain(..deltas.partition_point(|(hour, _)| *hour < horizon));
+        self.merged.expired_events += expired.map(|(_, delta)| delta.count()).sum::<u64>();
+        if deltas.is_empty() {
+            return Ok(());
+        }
         let in_memory: Vec<Option<RecentRow>> = {
             let recent = self.shared.lock_recent();
             let find = recent.of_app(&app);
@@ -297,9 +344,10 @@ impl Merging {
         for ((hour, delta), old) in deltas.into_iter().zip(in_memory) {
             keys::set_hour(&mut suffix, hour);
             let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == hour)?.1)));
+            let old = old.filter(|old| !self.tombstones.hide(&app, hour, old.stored()));
             let row = match &old {
                 Some(old) => old.with(&suffix, delta, &self.shared.sketch),
-                None => RecentRow::new(&suffix, StoredRollup { revision: 1, rollup: delta }),
+                None => RecentRow::new(&suffix, StoredRollup { revision: self.revision_floor + 1, rollup: delta }),
             };
             self.merged.new_rows += u64::from(old.is_none());
             self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
@@ -331,6 +379,10 @@ struct Merged {
     digest: u64,
     /// How many of them are new.
     new_rows: u64,
+    /// Events that got no row.
+    expired_events: u64,
+    /// The command before them, which has read what it erases.
+    erasing: Option<Erasing>,
 }
 
 impl Inner {
@@ -359,9 +411,7 @@ impl Inner {
     /// Adds the rows of entries that the checkpoint sets aside.
     fn quarantine(&mut self, checkpoint: &Checkpoint, recent: &mut Recent) {
         for entry in &checkpoint.quarantined {
-            for (suffix, value) in quarantine::rows(entry) {
-                self.summary.rows_digest ^= row_hash(&suffix, &value);
-            }
+            self.summary.rows_digest ^= quarantine::hash(entry);
             self.summary.quarantined_entries += 1;
             recent.quarantine(entry.clone());
         }
@@ -376,8 +426,8 @@ impl Inner {
             self.consumed_bytes += entry.bytes;
             self.summary.consumed = Some(entry.position);
             match entry.kind {
-                EntryKind::Events(events) => {
-                    let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.header);
+                EntryKind::Enveloped(events) => {
+                    let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope);
                     if decision.acceptance() != events.acceptance {
                         return Err(format!("entry {} would be decided otherwise now", entry.position));
                     }

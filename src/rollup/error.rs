@@ -25,6 +25,9 @@ pub enum Error {
         /// Which layout, and its version.
         source: crate::format::Error,
     },
+    /// The log has an entry that other builds may understand. The node stops, because it would differ from them if it went on.
+    #[error("this build cannot read the entry, and is too old for its cluster; start a newer one: {0}")]
+    UnknownEntry(crate::format::Error),
     /// An invariant does not hold. The node stops.
     #[error("partition {partition} contradicts itself: {what}")]
     Broken {
@@ -55,9 +58,12 @@ impl From<Error> for io::Error {
         match error {
             Error::Rows(error) => error,
             Error::Damaged { .. } | Error::Snapshot(_) => io::Error::new(io::ErrorKind::InvalidData, error),
-            Error::Newer { .. } | Error::Broken { .. } | Error::Replaced | Error::Closed | Error::Busy => {
-                io::Error::other(error)
-            }
+            Error::Newer { .. }
+            | Error::UnknownEntry(_)
+            | Error::Broken { .. }
+            | Error::Replaced
+            | Error::Closed
+            | Error::Busy => io::Error::other(error),
         }
     }
 }

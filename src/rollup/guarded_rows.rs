@@ -59,6 +59,14 @@ impl<S: RowStore> RowStore for GuardedRows<S> {
         self.guard(self.rows.compact(free_bytes))
     }
 
+    fn scrub(&self, free_bytes: u64) -> io::Result<bool> {
+        self.guard(self.rows.scrub(free_bytes))
+    }
+
+    fn remove_asides(&self, before_ms: u64) -> io::Result<()> {
+        self.rows.remove_asides(before_ms)
+    }
+
     fn close(&self) -> io::Result<()> {
         self.guard(self.rows.close())
     }

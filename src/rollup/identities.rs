@@ -21,7 +21,7 @@
 use super::sequence_windows::{SequenceWindows, Slot};
 use crate::domain::{Acceptance, Identity, MS_PER_HOUR, TimeLimits, Verdict, Verdicts};
 use crate::format::codec::{Reader, put_limits, put_varint, take_limits};
-use crate::format::{Error, EventsEntry, PARTS_MAX};
+use crate::format::{Envelope, Error, PARTS_MAX};
 
 /// Sequences that are remembered of each producer.
 pub const SEQUENCES_MIN: u64 = 4096;
@@ -101,19 +101,6 @@ pub enum Outcome {
     TableFull,
 }
 
-/// An entry without its events: all that is needed to decide about it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Header {
-    /// The node that made it, by the random number of its last start.
-    pub edge: u128,
-    /// Its number at that edge.
-    pub edge_sequence: u64,
-    /// That node's wall clock when it made the entry, ms since the epoch.
-    pub stamp_ms: u64,
-    /// Producer and sequence of each part, if it has them.
-    pub identities: Vec<Option<Identity>>,
-}
-
 /// What became of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
@@ -144,18 +131,6 @@ pub struct Identities {
     /// The log's clock: the largest stamp of any entry, ms since the epoch.
     pub clock_ms: u64,
     limits: Limits,
-}
-
-impl Header {
-    /// The header of an entry.
-    pub fn of(entry: &EventsEntry) -> Header {
-        Header {
-            edge: entry.edge,
-            edge_sequence: entry.edge_sequence,
-            stamp_ms: entry.stamp_ms,
-            identities: entry.parts.iter().map(|part| part.identity.clone()).collect(),
-        }
-    }
 }
 
 impl Decision {
@@ -224,23 +199,23 @@ impl Identities {
     }
 
     /// Decides about the entry at `offset` and remembers it.
-    pub fn decide(&mut self, offset: u64, header: &Header) -> Decision {
-        self.clock_ms = self.clock_ms.max(header.stamp_ms);
-        let parts = header.identities.len();
-        let edge = header.edge.to_be_bytes();
+    pub fn decide(&mut self, offset: u64, envelope: &Envelope) -> Decision {
+        self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
+        let parts = envelope.identities.len();
+        let edge = envelope.edge.to_be_bytes();
         // Has this edge sent the entry before?
         if let Some(window) = self.edges.window(&edge) {
-            if let Some(first) = window.get(header.edge_sequence) {
-                return Decision::Repeated(self.recall(first, &header.identities));
+            if let Some(first) = window.get(envelope.edge_sequence) {
+                return Decision::Repeated(self.recall(first, &envelope.identities));
             }
-            if header.edge_sequence < window.floor() {
+            if envelope.edge_sequence < window.floor() {
                 return Decision::Repeated(Verdicts { offset, parts: vec![Verdict::Expired; parts] });
             }
         } else if !self.admit_edge(&edge) {
             return Decision::Fresh(Verdicts { offset, parts: vec![Verdict::TableFull; parts] });
         }
         // The entry is new: each part is decided by its producer's window.
-        let verdicts = header.identities.iter().map(|identity| match identity {
+        let verdicts = envelope.identities.iter().map(|identity| match identity {
             Some(identity) => self.judge(offset, identity),
             None => Verdict::Accepted,
         });
@@ -248,8 +223,8 @@ impl Identities {
         // A retry of this entry will be recognised, as long as it is among the edge's newest `edge_span` numbers.
         let hour = self.hour();
         self.edges.see(&edge, hour);
-        self.edges.insert(&edge, header.edge_sequence, EdgeSlot::of(&verdicts), offset);
-        self.edges.raise_floor(&edge, header.edge_sequence.saturating_sub(self.limits.edge_span - 1), offset);
+        self.edges.insert(&edge, envelope.edge_sequence, EdgeSlot::of(&verdicts), offset);
+        self.edges.raise_floor(&edge, envelope.edge_sequence.saturating_sub(self.limits.edge_span - 1), offset);
         Decision::Fresh(verdicts)
     }
 

@@ -27,7 +27,7 @@ impl Log {
 
     fn entry(&mut self, edge: u128, edge_sequence: u64, identities: Vec<Option<Identity>>) -> Decision {
         self.offset += 1;
-        let header = Header { edge, edge_sequence, stamp_ms: self.now_ms, identities };
+        let header = Envelope { edge, edge_sequence, stamp_ms: self.now_ms, identities };
         self.identities.decide(self.offset, &header)
     }
 

@@ -10,6 +10,7 @@ use super::keys::{self, RowKind};
 use super::load::{encode_current, window_row};
 use super::packing::Packing;
 use super::recent_row::rollup_hash;
+use super::remains;
 use super::rows::{Row, RowBatch, RowStore, flush_since};
 use super::snapshot::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use super::state::{Condition, PartitionState, Shared};
@@ -34,6 +35,8 @@ pub struct Checker {
     header: Option<(StateSummary, bool)>,
     identities: Identities,
     rollups: u64,
+    /// In these rollups.
+    events: u128,
     rows_digest: u64,
     /// Suffix of the last row that has to be in order: a rollup, or a piece of a quarantined entry.
     last: Vec<u8>,
@@ -45,7 +48,16 @@ impl Checker {
     /// A checker that has read nothing yet.
     pub fn new(limits: Limits) -> Checker {
         let identities = Identities::new(limits);
-        Checker { header: None, identities, rollups: 0, rows_digest: 0, last: Vec::new(), rows: 0, is_over: false }
+        Checker {
+            header: None,
+            identities,
+            rollups: 0,
+            events: 0,
+            rows_digest: 0,
+            last: Vec::new(),
+            rows: 0,
+            is_over: false,
+        }
     }
 
     /// Reads the next chunk and returns its rows: suffixes and values.
@@ -120,6 +132,7 @@ impl Checker {
 
     fn count(&mut self, suffix: &[u8], stored: &StoredRollup) {
         self.rollups += 1;
+        self.events += u128::from(stored.rollup.count());
         self.rows_digest ^= rollup_hash(suffix, stored);
     }
 
@@ -149,6 +162,13 @@ impl Checker {
         if found != summary {
             let (found, said) = (found.digest(), summary.digest());
             return Err(Error::Snapshot(format!("its rows give {found:?} where it says {said:?}")));
+        }
+        let (counted, erased) = (summary.tally.counted, summary.erasures.events);
+        if self.events + u128::from(erased) != u128::from(counted) {
+            return Err(Error::Snapshot(format!(
+                "of {counted} events it has {}, and {erased} are erased",
+                self.events
+            )));
         }
         self.identities.clock_ms = summary.clock_ms;
         self.identities.producers.take_dirty();
@@ -271,6 +291,7 @@ impl Shared {
         inner.durable = summary.durable();
         inner.summary = summary;
         inner.tail = Tail::default();
+        inner.tombstones.0.clear();
         recent.clear();
         inner.recent_dirty = recent.dirty();
         inner.epoch += 1;
@@ -342,6 +363,8 @@ pub(super) fn remove_some(rows: &dyn RowStore, from: &[u8], to: &[u8]) -> Result
     }
     let removed = batch.len();
     if removed > 0 {
+        // An erasure that is in a snapshot, or comes after the replica has gone, would not reach their bytes.
+        remains::note(&mut batch);
         rows.apply(batch)?;
     }
     Ok(removed)

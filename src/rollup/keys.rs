@@ -17,6 +17,7 @@
 //! | 5 | edge (16, big endian) | head of its window |
 //! | 6 | length of the edge (2, big endian), edge, chunk (8, big endian) | chunk of its window |
 //! | 7 | offset (8, big endian), piece (2, big endian) | piece of a quarantined entry |
+//! | 8 | offset of a command (8, big endian) | its tombstone |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
 //! current generation is changed, which replaces the whole state at once.
@@ -44,6 +45,8 @@ pub enum RowKind {
     EdgeChunk = 6,
     /// Piece of a quarantined entry.
     Quarantined = 7,
+    /// What hides erased rollups.
+    Tombstone = 8,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
@@ -157,6 +160,11 @@ pub fn split_quarantined(suffix: &[u8]) -> Option<(u64, u16)> {
     Some((u64::from_be_bytes(*offset), u16::from_be_bytes(piece.try_into().ok()?)))
 }
 
+/// The suffix of the tombstone of the command at `offset`.
+pub fn tombstone(offset: u64) -> Vec<u8> {
+    [&[RowKind::Tombstone as u8][..], &offset.to_be_bytes()].concat()
+}
+
 /// The kind of a suffix.
 pub fn kind(suffix: &[u8]) -> Option<RowKind> {
     let kinds = [
@@ -167,6 +175,7 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::EdgeHead,
         RowKind::EdgeChunk,
         RowKind::Quarantined,
+        RowKind::Tombstone,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }

@@ -8,6 +8,7 @@ use super::recent_row::rollup_hash;
 use super::rows::{Row, RowStore, prefix_end};
 use super::sequence_windows::{Chunk, SequenceWindow, SequenceWindows, Slot};
 use super::summary::{StateSummary, row_hash};
+use super::tombstones::{Tombstone, Tombstones};
 use crate::format::codec;
 use cluster::PartitionId;
 
@@ -26,6 +27,8 @@ pub struct Loaded {
     pub summary: StateSummary,
     /// What is remembered of producers and edges as of `consumed`.
     pub identities: Identities,
+    /// What hides erased rollups.
+    pub tombstones: Tombstones,
     /// The state's row has an older layout, so the state has to be written out again.
     pub is_outdated: bool,
 }
@@ -46,7 +49,13 @@ pub fn empty(id: PartitionId, rows: &dyn RowStore, current: Generation, limits: 
     let last = rows.last(&keys::current(id), &keys::partition_end(id))?;
     let last = last.and_then(|(key, _)| keys::split(&key).map(|(left, _)| left)).unwrap_or_default();
     let (summary, identities) = (StateSummary::default(), Identities::new(limits));
-    Ok(Loaded { generation: current.max(last) + 1, summary, identities, is_outdated: false })
+    Ok(Loaded {
+        generation: current.max(last) + 1,
+        summary,
+        identities,
+        tombstones: Tombstones::default(),
+        is_outdated: false,
+    })
 }
 
 /// Reads the state of the current generation; the [`empty`] state if there is none.
@@ -74,7 +83,12 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     // Loading marked all of it as changed, but it is what the rows say.
     identities.producers.take_dirty();
     identities.edges.take_dirty();
-    Ok(Loaded { generation, summary, identities, is_outdated: !has_digest })
+    let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
+        Ok(())
+    })?;
+    Ok(Loaded { generation, summary, identities, tombstones, is_outdated: !has_digest })
 }
 
 /// The digest of all rollups and quarantined entries, computed from their rows.

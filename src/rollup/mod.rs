@@ -11,7 +11,8 @@
 //! that, no further checkpoint is merged, so memory does not grow with what comes in.
 //!
 //! Invariants:
-//! - The stored rollups are exactly the fold of the log's entries up to `consumed`, each event counted at most once.
+//! - The stored rollups are exactly the fold of the log's entries up to `consumed`, each event counted at most once, less what
+//!   commands among them have erased.
 //! - The state on disk is that of one `consumed`: rollups, producers' windows and counters are written in one batch.
 //! - What [`PartitionState`] reports as durable survives a power cut.
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, wrote out or installed a snapshot.
@@ -23,11 +24,12 @@
 //! opened, and compared with its digest.
 //!
 //! Reading order: `identities` (verdicts), `tail`, `state`, `apply`, `blocks`, `packing`, `write_out`, `snapshot`, `install`,
-//! `reader`, `upkeep`.
+//! `reader`, `upkeep`, `erase`, `tombstones`, `sweep`.
 
 mod apply;
 mod blocks;
 mod damage;
+mod erase;
 mod error;
 mod guarded_rows;
 mod identities;
@@ -42,6 +44,7 @@ mod reader;
 mod recent;
 mod recent_row;
 mod redo;
+mod remains;
 pub mod rows;
 mod sequence_windows;
 mod sled_copy;
@@ -51,10 +54,13 @@ mod snapshot;
 mod state;
 mod store;
 mod summary;
+mod sweep;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod upkeep;
+mod walk;
 mod write_out;
 
 pub use error::Error;

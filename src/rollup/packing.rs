@@ -97,7 +97,29 @@ impl Packing<'_> {
             from = Hour(block.last().0.saturating_add(1));
         }
         changed.for_each(|(hour, stored)| all.push(*hour, stored));
-        let new = self.blocks.checked(app, from, all.pack(self.running))?;
+        self.exchange(app, old, &all)
+    }
+
+    /// Takes rollups out of one of an app's blocks.
+    pub fn remove(
+        &mut self,
+        app: &AppId,
+        block: &Block,
+        goes: impl Fn(Hour, &StoredRollup) -> bool,
+    ) -> Result<(), Error> {
+        let (mut rest, mut has_changed) = (Unpacked::default(), false);
+        for (hour, encoded) in self.blocks.unpack(app, block)?.hours_from(Hour(0)) {
+            match goes(hour, &self.blocks.checked(app, hour, encoded.decode())?) {
+                true => has_changed = true,
+                false => rest.push_encoded(hour, encoded),
+            }
+        }
+        if has_changed { self.exchange(app, std::slice::from_ref(block), &rest) } else { Ok(()) }
+    }
+
+    /// Puts blocks of these hours in the place of the old ones.
+    fn exchange(&mut self, app: &AppId, old: &[Block], hours: &Unpacked) -> Result<(), Error> {
+        let new = self.blocks.checked(app, old.last().map_or(Hour(0), Block::last), hours.pack(self.running))?;
         let is_gone = |hour: &Hour| new.binary_search_by_key(hour, |(last, _)| *last).is_err();
         let gone: Vec<Hour> = old.iter().rev().map(Block::last).filter(is_gone).collect();
         for (last, value) in new {

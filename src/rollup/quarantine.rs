@@ -5,8 +5,10 @@
 
 use super::keys;
 use super::rows::Row;
+use super::summary::row_hash;
+use crate::domain::{Hour, Selection};
 use crate::format::codec::{self, put_bytes, put_varint};
-use crate::format::{ENTRY_BYTES_MAX, Error, Quarantined};
+use crate::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarantined};
 use bytes::Bytes;
 
 const LAYOUT: &str = "quarantined entry";
@@ -27,6 +29,41 @@ pub fn rows(entry: &Quarantined) -> Vec<Row> {
     let sealed = codec::seal(out);
     let pieces = sealed.chunks(PIECE_BYTES).zip(0..);
     pieces.map(|(piece, number)| (keys::quarantined(entry.offset, number), piece.to_vec())).collect()
+}
+
+/// What an entry adds to the digest.
+pub fn hash(entry: &Quarantined) -> u64 {
+    rows(entry).iter().fold(0, |hash, (suffix, value)| hash ^ row_hash(suffix, value))
+}
+
+/// The entry without the selected events, and how many these are; `None` if it has none. Bytes that cannot be read go if they name an
+/// app of which all hours are selected.
+pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantined, u64)> {
+    let Ok(mut events) = EventsEntry::decode(&entry.payload) else {
+        return names(&entry.payload, selection).then(|| (Quarantined { payload: Bytes::new(), ..entry.clone() }, 0));
+    };
+    let before = events.events();
+    for part in &mut events.parts {
+        let rest = match Batch::decode(&part.batch) {
+            Ok(batch) => batch.split_by(|_| 0, |app, time| !selection.contains(app, time.hour())).pop(),
+            Err(_) if names(&part.batch, selection) => None,
+            Err(_) => continue,
+        };
+        (_, part.events, part.batch) = rest.unwrap_or_default();
+    }
+    let gone = before.saturating_sub(events.events());
+    (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
+}
+
+fn names(bytes: &[u8], selection: &Selection) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    let is_named =
+        |name: &str| selection.next_hours(name, Hour(0)) == Some(Hour(0)..Hour(u32::MAX)) && text.contains(name);
+    match selection {
+        Selection::Named(apps) => apps.keys().any(|app| is_named(app.as_str())),
+        Selection::Prefix(prefix, _) => !text.is_empty() && is_named(prefix),
+        Selection::Expired(_) => false,
+    }
 }
 
 /// The entry at `offset`, from the values of all its rows in order.

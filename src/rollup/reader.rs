@@ -1,7 +1,7 @@
 //! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of an answer are as of one `consumed`.
 //!
 //! Memory is read under the lock of `recent`, the store without it. Rows of the store can be newer than what was read from memory
-//! only if a write-out was captured, or a snapshot installed, in between. The read then starts again, and after a few attempts
+//! only if a write-out, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
 //! reads the store under the lock too.
 //!
 //! Reads block: for microseconds if one row is read from the store, and for as long as a write-out applies a batch if one does,
@@ -22,6 +22,8 @@ use std::sync::Arc;
 
 /// Attempts to read without keeping the lock.
 const ATTEMPTS_MAX: u32 = 3;
+
+const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 
 /// Reads of one partition's stored rollups. Cheap to clone.
 #[derive(Clone)]
@@ -44,7 +46,9 @@ impl Reader {
             |generation, recent| match recent {
                 Some(row) => Ok((Some(row), true)),
                 None => {
+                    let tombstones = self.shared.tombstones();
                     let found = self.shared.blocks(generation).find(app, &[hour])?.pop();
+                    let found = found.filter(|(_, stored)| !tombstones.hide(app, hour, stored));
                     Ok((found.map(|(_, stored)| RecentRow::new(&keys::rollup(app, hour), stored)), false))
                 }
             },
@@ -101,7 +105,7 @@ impl Reader {
                     add(&mut content, hour, row);
                     ControlFlow::Continue(())
                 })?;
-                let is_known = is_recent || rows > 0 || self.shared.blocks(generation).at(app, Hour(0))?.is_some();
+                let is_known = is_recent || rows > 0 || self.first_stored(generation, app)?.is_some();
                 Ok((content, has_more, is_known))
             },
         )?;
@@ -134,13 +138,14 @@ impl Reader {
     /// Some hours in which the app has a rollup, in no order: at least the nearest ones before `hour` and from it on.
     pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<Vec<Hour>, Error> {
         let (_, near) = self.consistently(
-            |recent| recent.range(app, &(Hour(0)..Hour(u32::MAX))).map(|(hour, _)| hour).collect(),
+            |recent| recent.range(app, &ALL_HOURS).map(|(hour, _)| hour).collect(),
             |generation, mut near: Vec<Hour>| {
-                let blocks = self.shared.blocks(generation);
-                near.extend(blocks.before(app, Some(hour))?.map(|block| block.last()));
+                let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
+                let mut stored = Vec::from_iter(blocks.before(app, Some(hour))?.map(|block| block.last()));
                 if let Some(block) = blocks.at(app, hour)? {
-                    near.extend(blocks.unpack(app, &block)?.hours_from(Hour(0)).map(|(hour, _)| hour));
+                    stored.extend(blocks.unpack(app, &block)?.hours_from(Hour(0)).map(|(hour, _)| hour));
                 }
+                near.extend(stored.into_iter().filter(|hour| !tombstones.cover(app, *hour)));
                 Ok(near)
             },
         )?;
@@ -229,14 +234,30 @@ impl Reader {
         recent: Vec<(Hour, Arc<StoredRollup>)>,
         mut each: impl FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>,
     ) -> Result<bool, Error> {
-        let mut recent = recent.into_iter().peekable();
+        let (mut recent, tombstones) = (recent.into_iter().peekable(), self.shared.tombstones());
         let visited = self.shared.blocks(generation).visit(app, hours, |hour, stored| {
+            if tombstones.hide(app, hour, &stored) {
+                return ControlFlow::Continue(());
+            }
             while let Some((before, row)) = recent.next_if(|(recent, _)| *recent < hour) {
                 each(before, row)?;
             }
             each(hour, recent.next_if(|(recent, _)| *recent == hour).map_or_else(|| Arc::new(stored), |(_, row)| row))
         })?;
         Ok(visited.is_break() || recent.try_for_each(|(hour, row)| each(hour, row)).is_break())
+    }
+
+    /// An app's first hour in the store that is not erased.
+    fn first_stored(&self, generation: Generation, app: &AppId) -> Result<Option<Hour>, Error> {
+        let tombstones = self.shared.tombstones();
+        let mut first = self.shared.blocks(generation).at(app, Hour(0))?.map(|block| block.first());
+        if first.take_if(|first| tombstones.cover(app, *first)).is_some() {
+            self.merged(generation, app, ALL_HOURS, Vec::new(), |hour, _| {
+                first = Some(hour);
+                ControlFlow::Break(())
+            })?;
+        }
+        Ok(first)
     }
 
     /// The first apps of a range. Seeks from one app to the next instead of reading all of their rows.
@@ -250,10 +271,23 @@ impl Reader {
     ) -> Result<Vec<AppHours>, Error> {
         let mut apps: BTreeMap<AppId, AppHours> = recent.into_iter().map(|hours| (hours.app.clone(), hours)).collect();
         let (blocks, mut from) = (self.shared.blocks(generation), from.to_vec());
-        for _ in 0..wanted {
-            let Some((app, block)) = blocks.first_in(&from, to)? else { break };
-            let (first, last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
+        let (tombstones, mut found) = (self.shared.tombstones(), 0);
+        while found < wanted
+            && let Some((app, block)) = blocks.first_in(&from, to)?
+        {
+            let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
             from = keys::app_end(app.as_str());
+            if tombstones.cover(&app, first) {
+                let Some(kept) = self.first_stored(generation, &app)? else { continue };
+                first = kept;
+            }
+            if tombstones.cover(&app, last) {
+                self.merged(generation, &app, ALL_HOURS, Vec::new(), |hour, _| {
+                    last = hour;
+                    ControlFlow::Continue(())
+                })?;
+            }
+            found += 1;
             let hours = apps.entry(app.clone()).or_insert(AppHours { app, first, last });
             (hours.first, hours.last) = (hours.first.min(first), hours.last.max(last));
         }
@@ -325,5 +359,6 @@ fn at(inner: &Inner) -> StoredAt {
         consumed: inner.summary.offset(),
         watermark_ms: inner.summary.watermark_ms,
         age: inner.complete_at.elapsed(),
+        revision_floor: inner.summary.erasures.revision_floor,
     }
 }

@@ -2,7 +2,7 @@
 //! the last write-out, and rows that were read lately. Pure.
 
 use super::recent_row::RecentRow;
-use crate::domain::{AppId, Hour};
+use crate::domain::{AppId, Hour, Selection};
 use crate::format::{AppHours, Quarantined};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -161,7 +161,17 @@ impl Recent {
         }
     }
 
-    /// Adds a quarantined entry.
+    /// Forgets the selected rows. Those that are being written still reach the store, where a tombstone hides them.
+    pub fn erase(&mut self, selection: &Selection) {
+        self.apps.retain(|app, rows| {
+            let erased = rows.extract_if(.., |kept| selection.contains(app.as_str(), kept.hour));
+            erased.filter(|kept| kept.is_dirty).for_each(|kept| self.dirty.subtract(&kept.row));
+            !rows.is_empty()
+        });
+        self.read = ReadRows::default();
+    }
+
+    /// Adds a quarantined entry, or replaces it.
     pub fn quarantine(&mut self, entry: Quarantined) {
         self.quarantined.insert(entry.offset, entry);
     }
@@ -218,7 +228,9 @@ impl Recent {
         // Some of them were hidden by newer rows, which are forgotten now.
         self.read = ReadRows::default();
         for entry in &taken.quarantined {
-            self.quarantined.remove(&entry.offset);
+            if self.quarantined.get(&entry.offset) == Some(entry) {
+                self.quarantined.remove(&entry.offset);
+            }
         }
     }
 

@@ -81,6 +81,17 @@ pub trait RowStore: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Like [`RowStore::compact`], however little that gives back, so that no file has bytes of removed rows. `false` if it could
+    /// not be done now.
+    fn scrub(&self, _free_bytes: u64) -> io::Result<bool> {
+        Ok(true)
+    }
+
+    /// Removes the stores that were moved aside before a time, in ms since the epoch.
+    fn remove_asides(&self, _before_ms: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Flushes and closes the files. Later calls fail.
     fn close(&self) -> io::Result<()>;
 }

@@ -255,6 +255,14 @@ pub fn move_aside(directory: &Path, now_ms: u64, reason: &str) -> io::Result<Opt
     Ok(Some(aside))
 }
 
+/// Removes the directories that were moved aside before a time, in ms since the epoch.
+pub fn remove_asides(directory: &Path, before_ms: u64) -> io::Result<()> {
+    let (Some(parent), Some(name)) = (directory.parent(), directory.file_name()) else { return Ok(()) };
+    let name = name.to_string_lossy();
+    let first_kept = parent.join(format!("{name}.aside-{before_ms:013}"));
+    asides(parent, &name)?.into_iter().filter(|aside| *aside < first_kept).try_for_each(fs::remove_dir_all)
+}
+
 /// The directories that were moved aside, oldest first.
 pub fn asides(parent: &Path, name: &str) -> io::Result<Vec<PathBuf>> {
     let prefix = format!("{name}.aside-");

@@ -267,6 +267,33 @@ impl SledRows {
         lock(&self.redo_state)
     }
 
+    /// Replaces the files by a copy, unless the rows take `row_bytes_max` or the copy fails. Returns whether it has.
+    fn replace_by_copy(&self, row_bytes_max: u64) -> io::Result<bool> {
+        // Page by page, because writers wait for a read.
+        let (mut row_bytes, mut from) = (0, Vec::new());
+        while row_bytes < row_bytes_max
+            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
+        {
+            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+            from = [last, &[0][..]].concat();
+        }
+        if row_bytes >= row_bytes_max {
+            return Ok(false);
+        }
+        tracing::info!(row_bytes, "copying the row store, to give back the space that it does not need");
+        self.write(|state| {
+            self.finish(state)?;
+            self.flush_with(state)?;
+            match self.copy() {
+                Ok(()) => self.syncs.note(self.change_to_copy()).map(|()| true),
+                Err(error) => {
+                    tracing::warn!(%error, "the row store was not copied");
+                    sled_copy::recover(&self.directory).map(|()| false)
+                }
+            }
+        })
+    }
+
     /// Makes a durable copy of all rows. Nobody may write meanwhile.
     fn copy(&self) -> io::Result<()> {
         let directory = sled_copy::unfinished(&self.directory);
@@ -407,29 +434,15 @@ impl RowStore for SledRows {
     fn compact(&self, free_bytes: u64) -> io::Result<()> {
         let file_bytes = fs::metadata(self.directory.join("db"))?.len();
         let worth_below = (file_bytes.saturating_sub(WASTE_BYTES_MIN)).min(free_bytes) / WASTE_FACTOR;
-        // Page by page, because writers wait for a read.
-        let (mut row_bytes, mut from) = (0, Vec::new());
-        while row_bytes < worth_below
-            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
-        {
-            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
-            from = [last, &[0][..]].concat();
-        }
-        if row_bytes >= worth_below {
-            return Ok(());
-        }
-        tracing::info!(file_bytes, row_bytes, "copying the row store, to give back the space that it does not need");
-        self.write(|state| {
-            self.finish(state)?;
-            self.flush_with(state)?;
-            match self.copy() {
-                Ok(()) => self.syncs.note(self.change_to_copy()),
-                Err(error) => {
-                    tracing::warn!(%error, "the row store was not copied; the next start tries again");
-                    sled_copy::recover(&self.directory)
-                }
-            }
-        })
+        self.replace_by_copy(worth_below).map(drop)
+    }
+
+    fn scrub(&self, free_bytes: u64) -> io::Result<bool> {
+        self.replace_by_copy(free_bytes / WASTE_FACTOR)
+    }
+
+    fn remove_asides(&self, before_ms: u64) -> io::Result<()> {
+        sled_opening::remove_asides(&self.directory, before_ms)
     }
 
     fn close(&self) -> io::Result<()> {

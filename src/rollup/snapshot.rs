@@ -25,13 +25,14 @@ use super::rows::Row;
 use super::sequence_windows::{Owner, SequenceWindow, Slot};
 use super::state::{Condition, PartitionState, Shared};
 use super::summary::StateSummary;
+use super::tombstones::Tombstones;
 use crate::format::StoredRollup;
 use crate::format::codec::{self, put_bytes, put_varint};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::lock;
 use cluster::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -57,6 +58,10 @@ pub struct Capture {
     edges: BTreeMap<Owner, Arc<SequenceWindow<EdgeSlot>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Their offsets. The row store may have them as they were before an erasure.
+    unwritten_entries: BTreeSet<u64>,
+    quarantine_changes: usize,
+    tombstones: Tombstones,
     /// What to read next.
     stage: Stage,
     /// Rows that were read and not sent yet.
@@ -102,6 +107,9 @@ impl PartitionState {
             producers: inner.identities_at_consumed.producers.owners().clone(),
             edges: inner.identities_at_consumed.edges.owners().clone(),
             quarantined: unwritten.quarantined.iter().flat_map(quarantine::rows).collect(),
+            unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
+            quarantine_changes: inner.quarantine_changes,
+            tombstones: inner.tombstones.clone(),
             stage: Stage::Header,
             pending: VecDeque::new(),
             rows_sent: 0,
@@ -167,7 +175,9 @@ impl Capture {
         let page = self.shared.blocks(self.generation).page(taken);
         self.check_current()?;
         let page = page.inspect_err(|error| self.shared.report(self.generation, error))?;
-        Ok(Some(self.lock_overlay().take_page(page)))
+        let mut page = self.lock_overlay().take_page(page);
+        page.retain(|((app, hour), stored)| !self.tombstones.hide(app, *hour, stored));
+        Ok(Some(page))
     }
 
     /// Bytes of the old values that write-outs had to keep for it.
@@ -181,6 +191,7 @@ impl Capture {
         match inner.condition {
             Condition::Closed => Err(Error::Closed),
             _ if inner.generation != self.generation => Err(Error::Replaced),
+            _ if inner.quarantine_changes != self.quarantine_changes => Err(Error::Busy),
             _ => Ok(()),
         }
     }
@@ -235,12 +246,13 @@ impl Capture {
     }
 
     /// Completes a page of quarantined entries with those in memory, and leaves out entries after the captured `consumed`. They
-    /// never change, so they need no overlay.
+    /// change so seldom that they have no overlay.
     fn quarantined_page(&mut self, page: Vec<Row>, end: &[u8]) -> Vec<Row> {
         let consumed = self.summary.offset().map(|offset| offset.0);
         let later = self.quarantined.split_off(end);
         let mut rows = std::mem::replace(&mut self.quarantined, later);
-        rows.extend(page);
+        let is_unwritten = |(offset, _)| self.unwritten_entries.contains(&offset);
+        rows.extend(page.into_iter().filter(|(suffix, _)| !keys::split_quarantined(suffix).is_some_and(is_unwritten)));
         rows.into_iter()
             .filter(|(suffix, _)| keys::split_quarantined(suffix).map(|(offset, _)| offset) <= consumed)
             .collect()

@@ -31,7 +31,8 @@ use super::recent::{Amount, Recent};
 use super::rows::{RowStore, flush_since};
 use super::summary::{Digest, StateSummary};
 use super::tail::{EntryKind, Tail};
-use crate::domain::{Acceptance, AppId, Hour, Rollup, SketchConfig};
+use super::tombstones::Tombstones;
+use crate::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
 use crate::format::{Checkpoint, Consumed, Tally};
 use cluster::environment::{Environment, lock};
 use cluster::{Durable, LogPosition, Offset, PartitionId};
@@ -106,6 +107,10 @@ pub(super) struct Inner {
     /// The same as of `applied`.
     pub identities_at_applied: Identities,
     pub tail: Tail,
+    /// They hide rows of the store, as of `consumed`.
+    pub tombstones: Tombstones,
+    /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
+    pub quarantine_changes: usize,
     /// [`Recent::dirty`], to be read without its lock.
     pub recent_dirty: Amount,
     /// How much of that there may be; `None` until the store has said so.
@@ -114,8 +119,8 @@ pub(super) struct Inner {
     pub has_failed_write: bool,
     /// The position of the last write-out or installation.
     pub durable: Durable,
-    /// Incremented by every capture for a write-out and every installation. Compared before and after reading the store: if it has
-    /// changed, the rows may be newer than what was read from memory, and both are read again.
+    /// Incremented by every erasure, installation and capture for a write-out. Compared before and after reading the store: if it
+    /// has changed, the rows may be newer than what was read from memory, and both are read again.
     pub epoch: u64,
     /// The overlays of snapshots that are being sent.
     pub snapshots: Vec<Weak<Mutex<Overlay>>>,
@@ -146,6 +151,8 @@ pub struct Account {
     pub tally: Tally,
     /// Events after `consumed`.
     pub pending: u64,
+    /// Counted events that were erased or have expired.
+    pub erased: u64,
 }
 
 /// Figures of a replica, for status and metrics.
@@ -206,6 +213,8 @@ impl PartitionState {
             identities_at_consumed: loaded.identities,
             summary: loaded.summary,
             tail: Tail::default(),
+            tombstones: loaded.tombstones,
+            quarantine_changes: 0,
             recent_dirty: Amount::default(),
             share: None,
             has_failed_write: false,
@@ -265,7 +274,7 @@ impl PartitionState {
     pub fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
         let inner = self.shared.lock();
         Some(match &inner.tail.get(offset)?.kind {
-            EntryKind::Events(events) => events.acceptance.clone(),
+            EntryKind::Enveloped(events) => events.acceptance.clone(),
             EntryKind::Membership(_) | EntryKind::Other => Acceptance::Nothing,
         })
     }
@@ -287,6 +296,21 @@ impl PartitionState {
         inner.check_tally(checkpoint, &counts).map_err(|what| self.shared.broken(what))
     }
 
+    /// Whether a command waits to be carried out.
+    pub fn has_commands(&self) -> bool {
+        self.shared.lock().tail.has_commands()
+    }
+
+    /// The last expiry up to `consumed`.
+    pub fn expiry(&self) -> Expiry {
+        self.shared.lock().summary.erasures.expiry.clone()
+    }
+
+    /// What the command at `offset` has found; `None` before `consumed` has passed it, and after some hundred further ones.
+    pub fn outcome(&self, offset: Offset) -> Option<Erased> {
+        self.shared.lock().summary.erasures.outcomes.get(&offset.0).copied()
+    }
+
     /// The digest of the state. Replicas with equal `consumed` have equal digests.
     pub fn digest(&self) -> Digest {
         self.shared.lock().summary.digest()
@@ -297,7 +321,13 @@ impl PartitionState {
         let inner = self.shared.lock();
         let pending = inner.tail.events();
         let events = inner.summary.events + pending;
-        Account { digest: inner.summary.digest(), events, tally: inner.summary.tally, pending }
+        Account {
+            digest: inner.summary.digest(),
+            events,
+            tally: inner.summary.tally,
+            pending,
+            erased: inner.summary.erasures.events,
+        }
     }
 
     /// Figures for status and metrics.
@@ -346,6 +376,11 @@ impl Shared {
     /// The rollups of a generation in the row store.
     pub fn blocks(&self, generation: Generation) -> Blocks<'_> {
         Blocks { rows: &*self.rows, partition: self.id, generation }
+    }
+
+    /// What hides erased rollups among these. To be called before they are read: a tombstone goes after its rollups.
+    pub fn tombstones(&self) -> Tombstones {
+        self.lock().tombstones.clone()
     }
 
     /// Makes whole and durable what a failed batch has left, so that the next one can be made from the blocks that are there.

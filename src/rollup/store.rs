@@ -7,12 +7,13 @@ use super::identities::Limits;
 use super::install::remove_some;
 use super::journal_rows::{self, JournalRows};
 use super::keys;
+use super::remains;
 use super::rows::{RowStore, flush_since};
 use super::sled_opening;
 use super::sled_rows::SledRows;
 use super::state::{Condition, PartitionState, Share};
 use super::write_out::{Exclusive, Policy, lock_rows, try_lock_rows, write_out};
-use crate::domain::SketchConfig;
+use crate::domain::{MS_PER_HOUR, SketchConfig};
 use crate::metrics::StoreMetrics;
 use cluster::PartitionId;
 use cluster::environment::{Environment, is_exhausted, lock};
@@ -30,6 +31,9 @@ pub const DIRECTORY: &str = "rollups";
 
 /// How often to check whether a write-out is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a store that was moved aside is kept.
+const ASIDE_MS: u64 = 7 * 24 * MS_PER_HOUR;
 
 /// Which row store to use.
 #[derive(Debug, Clone)]
@@ -198,6 +202,54 @@ impl Store {
     /// Asks for a write-out soon, so that the log can be purged. Cheap, may be called often.
     pub fn request_write_out(&self) {
         self.shared.requested.notify_one();
+    }
+
+    /// Removes erased rollups from the rows of all partitions, as far as that is possible now.
+    pub async fn sweep(&self) {
+        for state in self.partitions() {
+            if let Err(error) = state.sweep().await {
+                tracing::info!(partition = state.id().0, %error, "erased rollups were not swept now");
+            }
+        }
+    }
+
+    /// If rows were removed since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
+    /// repeats, also after a restart, until [`Store::end_scrub`] is called. `StorageFull` if there is no room for the copy.
+    pub async fn begin_scrub(&self) -> io::Result<bool> {
+        let _turn = self.shared.upkeep.lock().await;
+        self.with_rows(|shared| {
+            if !remains::begin_scrub(&*shared.rows)? {
+                return Ok(false);
+            }
+            let free_bytes = shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes);
+            if shared.rows.scrub(free_bytes)? { Ok(true) } else { Err(io::ErrorKind::StorageFull.into()) }
+        })
+        .await
+    }
+
+    /// Notes that no other file has these bytes either.
+    pub async fn end_scrub(&self) -> io::Result<()> {
+        self.with_rows(|shared| remains::end_scrub(&*shared.rows)).await
+    }
+
+    /// Removes stores that were moved aside more than a week ago, if anything was ever erased: they may still have it.
+    pub async fn remove_asides(&self) -> io::Result<()> {
+        if self.partitions().iter().all(|state| state.account().erased == 0) {
+            return Ok(());
+        }
+        let (rows, environment) = (Arc::clone(&self.shared.rows), &self.shared.environment);
+        let before_ms = environment.clock.stamp_ms().saturating_sub(ASIDE_MS);
+        environment.tasks.blocking(move || rows.remove_asides(before_ms)).await
+    }
+
+    /// Changes the rows on a thread for blocking work. Any error but a full disk stops the node.
+    async fn with_rows<T: Send + 'static>(&self, work: fn(&StoreShared) -> io::Result<T>) -> io::Result<T> {
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
+        tasks.blocking(move || work(&shared)).await.inspect_err(|error| {
+            if !is_exhausted(error) && !self.shared.is_closing.load(Ordering::Relaxed) {
+                tasks.fail(format!("scrubbing the rollups failed: {error}"));
+            }
+        })
     }
 
     /// Whether the last write-out found the disk full.

@@ -16,18 +16,21 @@
 //! | digest of the rows | 8 | XOR of the hashes of all rollups and of the rows of quarantined entries |
 //! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and edges |
 //!
+//! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
-use crate::domain::{EventTime, Hour};
+use crate::domain::{Erased, EventTime, Expiry, Hour};
 use crate::format::codec::{self, Reader, put_bytes, put_varint};
 use crate::format::{Consumed, Error, Tally};
 use bytes::Bytes;
 use cluster::{Durable, LogPosition, NodeId, Offset, Term};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 const LAYOUT: &str = "partition state";
 const VERSION: u8 = 2;
+const VERSION_WITH_ERASURES: u8 = 3;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -56,6 +59,21 @@ pub struct StateSummary {
     pub rows_digest: u64,
     /// XOR of the hashes of all that is remembered of producers and edges.
     pub identities_digest: u64,
+    /// What commands have done.
+    pub erasures: Erasures,
+}
+
+/// What commands have done to a partition's state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erasures {
+    /// Counted events that were erased or have expired. All others are in the rollups.
+    pub events: u64,
+    /// Above the revisions of all erased rollups. New ones begin above it.
+    pub revision_floor: u64,
+    /// Hours that have expired by this get no rollup.
+    pub expiry: Expiry,
+    /// What the newest commands have found, by their offsets.
+    pub outcomes: BTreeMap<u64, Erased>,
 }
 
 /// Hashes of a partition's state. Replicas with equal `consumed` have equal digests.
@@ -114,7 +132,8 @@ impl StateSummary {
 
     /// Writes it.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = codec::begin(VERSION);
+        let has_erasures = self.erasures != Erasures::default();
+        let mut out = codec::begin(if has_erasures { VERSION_WITH_ERASURES } else { VERSION });
         out.push(u8::from(self.consumed.is_some()));
         if let Some(consumed) = self.consumed {
             for number in [consumed.term.0, consumed.leader.0, consumed.offset.0] {
@@ -141,34 +160,47 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
+        if has_erasures {
+            out = postcard::to_extend(&self.erasures, out).expect("memory is there");
+        }
         codec::seal(out).into()
     }
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        StateSummary::take(codec::open(LAYOUT, VERSION, bytes)?)
+        if bytes.first() != Some(&VERSION_WITH_ERASURES) {
+            return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
+        }
+        let mut reader = codec::open(LAYOUT, VERSION_WITH_ERASURES, bytes)?;
+        let summary = StateSummary::take(&mut reader)?;
+        Ok(StateSummary { erasures: reader.last_value()?, ..summary })
     }
 
     /// Reads any version. Also returns whether the digest of the rows uses the current hash; if not, it has to be computed again.
     pub fn decode_any(bytes: &[u8]) -> Result<(StateSummary, bool), Error> {
         match codec::open(LAYOUT, VERSION_OTHER_HASH, bytes) {
-            Ok(reader) => Ok((StateSummary::take(reader)?, false)),
+            Ok(reader) => Ok((StateSummary::take_all(reader)?, false)),
             Err(Error::Version(..)) => Ok((StateSummary::decode(bytes)?, true)),
             Err(error) => Err(error),
         }
     }
 
-    fn take(mut reader: Reader<'_>) -> Result<StateSummary, Error> {
-        let consumed = match flag(&mut reader)? {
-            true => Some(take_consumed(&mut reader)?),
+    fn take_all(mut reader: Reader<'_>) -> Result<StateSummary, Error> {
+        let summary = StateSummary::take(&mut reader)?;
+        reader.end().map(|()| summary)
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<StateSummary, Error> {
+        let consumed = match flag(reader)? {
+            true => Some(take_consumed(reader)?),
             false => None,
         };
         let checkpoint = reader.varint()?.checked_sub(1);
-        let membership = match flag(&mut reader)? {
+        let membership = match flag(reader)? {
             true => Some(Bytes::copy_from_slice(reader.bytes()?)),
             false => None,
         };
-        let summary = StateSummary {
+        Ok(StateSummary {
             consumed,
             checkpoint,
             membership,
@@ -180,9 +212,8 @@ impl StateSummary {
             rollups: reader.varint()?,
             rows_digest: reader.u64()?,
             identities_digest: reader.u64()?,
-        };
-        reader.end()?;
-        Ok(summary)
+            erasures: Erasures::default(),
+        })
     }
 }
 
@@ -218,7 +249,17 @@ mod tests {
             rollups: 12,
             rows_digest: 0x0123_4567_89ab_cdef,
             identities_digest: 7,
+            erasures: Erasures::default(),
         }
+    }
+
+    #[test]
+    fn layout_with_erasures_never_changes() {
+        let outcomes = [(800, Erased { apps: 1, hours: 2, events: 300 })].into();
+        let erasures = Erasures { events: 300, revision_floor: 5, outcomes, ..Erasures::default() };
+        let summary = StateSummary { erasures, ..summary() };
+        golden::check("partition-state-v3", &summary.encode());
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 
     #[test]

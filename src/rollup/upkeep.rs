@@ -3,7 +3,6 @@
 //! Joining is what brings a store with one row for each hour into blocks. It changes no rollup and keeps no state: each step is one
 //! batch, and after a crash it begins again and finds less to do.
 
-use super::blocks::AppHour;
 use super::error::{Error, damaged};
 use super::install::Checker;
 use super::keys;
@@ -92,12 +91,7 @@ impl PartitionState {
     pub(super) async fn join_blocks(&self) -> Result<(), Error> {
         let (mut place, mut reported) = (None, Instant::now());
         loop {
-            let (shared, exclusive) = (Arc::clone(&self.shared), Arc::clone(&self.shared.writing).lock_owned().await);
-            let step = move || {
-                let _exclusive = exclusive;
-                shared.join_some(place)
-            };
-            place = self.shared.environment.tasks.background(step).await?;
+            place = self.repack(move |packing| packing.join_some(place)).await?;
             let Some((app, _)) = &place else { return Ok(()) };
             if reported.elapsed() >= REPORT_INTERVAL {
                 tracing::info!(partition = self.shared.id.0, reached = ?app.as_str(), "packing stored rollups, app by app");
@@ -105,11 +99,23 @@ impl PartitionState {
             }
         }
     }
+
+    /// Changes blocks in one batch, in the background; durable on return.
+    pub(super) async fn repack<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Packing<'_>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let (shared, exclusive) = (Arc::clone(&self.shared), Arc::clone(&self.shared.writing).lock_owned().await);
+        let step = move || {
+            let _exclusive = exclusive;
+            shared.repack(change)
+        };
+        self.shared.environment.tasks.background(step).await
+    }
 }
 
 impl Shared {
-    /// One step of joining; durable on return. Returns where to go on, `None` at the end.
-    fn join_some(&self, place: Option<AppHour>) -> Result<Option<AppHour>, Error> {
+    fn repack<T>(&self, change: impl FnOnce(&mut Packing<'_>) -> Result<T, Error>) -> Result<T, Error> {
         let (generation, running) = {
             let inner = self.lock();
             if inner.condition != Condition::Sound {
@@ -126,7 +132,7 @@ impl Shared {
         self.settle().inspect_err(stop_unless_full)?;
         let (losses, mut batch) = (self.rows.losses(), RowBatch::default());
         batch.put(keys::current(self.id), encode_current(generation));
-        let next = Packing { blocks: self.blocks(generation), running, batch: &mut batch }.join_some(place);
+        let next = change(&mut Packing { blocks: self.blocks(generation), running, batch: &mut batch });
         let next = next.inspect_err(|error| self.report(generation, error))?;
         if batch.len() > 1 {
             self.rows.apply(batch).and_then(|()| flush_since(&*self.rows, losses)).inspect_err(stop_unless_full)?;

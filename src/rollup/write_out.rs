@@ -15,6 +15,7 @@ use super::rows::{RowBatch, flush_since};
 use super::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use super::summary::StateSummary;
+use super::tombstones::Tombstones;
 use cluster::environment::lock;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -129,6 +130,8 @@ struct Captured {
     generation: Generation,
     summary: StateSummary,
     taken: Changes,
+    /// Those that are not durable yet.
+    tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
     edges: Vec<(Piece, PieceValue<EdgeSlot>)>,
     overlays: Vec<Arc<Mutex<Overlay>>>,
@@ -234,10 +237,13 @@ impl Inner {
         let producers = take_pieces(&mut self.identities_at_consumed.producers, &self.identities_at_applied.producers);
         let edges = take_pieces(&mut self.identities_at_consumed.edges, &self.identities_at_applied.edges);
         self.snapshots.retain(|overlay| overlay.strong_count() > 0);
+        let (mut tombstones, durable) = (self.tombstones.clone(), self.durable.position.map(|at| at.offset.0));
+        tombstones.0.retain(|tombstone| Some(tombstone.offset) > durable);
         Some(Captured {
             generation: self.generation,
             summary: self.summary.clone(),
             taken: Changes::default(),
+            tombstones,
             producers,
             edges,
             overlays: self.snapshots.iter().filter_map(std::sync::Weak::upgrade).collect(),
@@ -289,8 +295,16 @@ impl Shared {
             // An entry has many rows, and readers must find all of them or none.
             batch.make_indivisible();
         }
-        for (suffix, value) in captured.taken.quarantined.iter().flat_map(quarantine::rows) {
-            batch.put(self.key(generation, &suffix), value);
+        for entry in &captured.taken.quarantined {
+            // An erasure may have left it fewer pieces.
+            let [from, to] = [entry.offset, entry.offset + 1].map(|at| self.key(generation, &keys::quarantined(at, 0)));
+            self.rows.scan(&from, &to, usize::MAX)?.into_iter().for_each(|(key, _)| batch.remove(key));
+            quarantine::rows(entry)
+                .into_iter()
+                .for_each(|(suffix, value)| batch.put(self.key(generation, &suffix), value));
+        }
+        for tombstone in &captured.tombstones.0 {
+            batch.put(self.key(generation, &keys::tombstone(tombstone.offset)), tombstone.encode());
         }
         self.put_pieces(&mut batch, generation, &captured.producers, [RowKind::ProducerHead, RowKind::ProducerChunk]);
         self.put_pieces(&mut batch, generation, &captured.edges, [RowKind::EdgeHead, RowKind::EdgeChunk]);

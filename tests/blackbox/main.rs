@@ -4,7 +4,9 @@
 mod cluster;
 mod command_line;
 mod dev;
+mod erase;
 mod openapi;
 mod operation;
 mod single_node;
 mod support;
+mod upgrade;

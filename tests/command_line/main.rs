@@ -83,6 +83,8 @@ async fn help_texts_are_the_golden_ones() {
         ("send", &["send", "--help"]),
         ("query", &["query", "--help"]),
         ("status", &["status", "--help"]),
+        ("erase", &["erase", "--help"]),
+        ("settings", &["settings", "--help"]),
         ("verify", &["verify", "--help"]),
         ("bench", &["bench", "--help"]),
         ("bench-query", &["bench", "query", "--help"]),
@@ -243,8 +245,10 @@ async fn rejected_lines_carry_the_files_line_numbers_in_order() {
 
         let ran = hourmark(&[&common[..], &["-o", "json"]].concat(), b"").await;
         assert_eq!((ran.code, ran.counts()), (1, [495, 0, 4]));
+        let (rejected, advice) = ran.stderr.split_once("To take this import back").unwrap();
+        assert!(advice.ends_with(" --lines 3,77,200,499\n"), "{advice}");
         let told: Vec<_> =
-            ran.stderr.lines().map(|line| line.split(": ").take(2).collect::<Vec<_>>().join(" ")).collect();
+            rejected.lines().map(|line| line.split(": ").take(2).collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
             told,
             ["line 3 invalid_json", "line 77 invalid_json", "line 200 line_too_long", "line 499 invalid_json"]

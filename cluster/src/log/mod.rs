@@ -61,10 +61,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 
 /// Bytes of a record besides its payload, with the most padding.
 pub const RECORD_OVERHEAD_BYTES: u64 = (record::HEADER_BYTES + record::ALIGNMENT) as u64;
+
+/// How often [`Log::scrub`] looks how far it is.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A vote takes at most this many bytes.
 pub const VOTE_BYTES_MAX: usize = 256;
@@ -181,7 +185,7 @@ impl Log {
     }
 
     /// Which groups have to be purged, and how far. Once more than `bytes_max` is in use, half of that may stay; while the disk is
-    /// full, only the newest segment. Empty otherwise.
+    /// full, only the newest segment. Empty otherwise, unless the log is [scrubbed](Log::scrub).
     pub fn needed_purges(&self) -> Vec<NeededPurge> {
         self.shared.lock().needed_purges()
     }
@@ -190,6 +194,26 @@ impl Log {
     /// is full.
     pub fn must_shrink(&self) -> bool {
         self.shared.lock().must_shrink()
+    }
+
+    /// Returns when all files that the log has now are removed, the spares too, which still hold what they had before they were
+    /// recycled. The log goes on in a new file, and [`Log::needed_purges`] names the entries in the old ones.
+    pub async fn scrub(&self) {
+        self.shared.lock().begin_scrub();
+        loop {
+            let is_scrubbed = {
+                let mut state = self.shared.lock();
+                state.leave_scrubbed_segment();
+                self.shared.press(&mut state);
+                state.is_scrubbed()
+            };
+            self.shared.chores.notify_one();
+            // The last file is removed a moment after the log has forgotten it.
+            tokio::time::sleep(SCRUB_INTERVAL).await;
+            if is_scrubbed {
+                return;
+            }
+        }
     }
 
     /// What writing has cost since the log was opened.

@@ -102,6 +102,8 @@ pub(super) struct State {
     /// Pairs of LSN and generation: once everything up to that LSN is synced, segments below that generation are not needed.
     releases: VecDeque<(u64, u64)>,
     released_below: u64,
+    /// Segments below this generation are to be removed soon, and not recycled.
+    scrub_below: u64,
     /// Records whose payload is cached, oldest first. Some may have been dropped from the log meanwhile.
     cached: VecDeque<(GroupId, Offset, u64)>,
     cached_bytes: usize,
@@ -156,6 +158,7 @@ impl State {
             failure: None,
             releases: VecDeque::new(),
             released_below: oldest,
+            scrub_below: 0,
             cached: VecDeque::new(),
             cached_bytes: 0,
             tidy_at: CACHED_UNTIDIED,
@@ -306,7 +309,9 @@ impl State {
         if self.has_release() {
             let oldest = *self.segments.keys().next().expect("a log has a segment");
             let segment = self.segments.remove(&oldest).expect("it was just seen");
-            let is_fit = self.spares.len() < self.bounds.spares_max && segment.bytes == self.bounds.segment_bytes;
+            let is_fit = self.spares.len() < self.bounds.spares_max
+                && segment.bytes == self.bounds.segment_bytes
+                && oldest >= self.scrub_below;
             return Some(Chore::Release(segment, is_fit.then_some(next)));
         }
         self.spares.is_empty().then_some(Chore::Prepare(next))
@@ -327,7 +332,7 @@ impl State {
             u128::from(next.filled()) * u128::from(self.current().bytes)
                 > 2 * u128::from(self.position) * u128::from(self.bounds.segment_bytes)
         };
-        is_in_time && !self.is_disk_full
+        is_in_time && !self.is_disk_full && self.current().generation >= self.scrub_below
     }
 
     /// Bytes of all segment files, the spares included.
@@ -340,13 +345,13 @@ impl State {
         let kept = match self.bytes_in_use() {
             _ if self.is_disk_full => 0,
             bytes if bytes > self.bounds.bytes_max => self.bounds.bytes_max / 2,
-            _ => return Vec::new(),
+            _ => u64::MAX,
         };
         // The segments that have to go, oldest first, until no more than `kept` is in use; never the current one.
         let mut rest = self.bytes_in_use();
         let older = self.segments.values().take(self.segments.len() - 1);
         let last = older.take_while(|segment| {
-            let goes = rest > kept;
+            let goes = rest > kept || segment.generation < self.scrub_below;
             rest -= segment.bytes;
             goes
         });
@@ -356,6 +361,27 @@ impl State {
             Some(NeededPurge { group: *id, upto: last.position })
         });
         purges.collect()
+    }
+
+    /// Marks all segments for removal, and the next one, which may be in the middle of being recycled.
+    pub fn begin_scrub(&mut self) {
+        self.scrub_below = self.spares.back().unwrap_or(self.current()).generation + 2;
+    }
+
+    /// Goes on in the next segment, if there is one and the current one is marked for removal.
+    pub fn leave_scrubbed_segment(&mut self) {
+        let may_leave = self.check_open().is_ok() && !self.is_disk_full && !self.groups.is_empty();
+        if may_leave
+            && self.current().generation < self.scrub_below
+            && let Some(spare) = self.spares.pop_front()
+        {
+            self.begin(spare);
+        }
+    }
+
+    /// Whether no segment is left that was marked for removal.
+    pub fn is_scrubbed(&self) -> bool {
+        self.segments.keys().all(|generation| *generation >= self.scrub_below)
     }
 
     /// See [`super::Log::must_shrink`].

@@ -3,7 +3,7 @@
 use crate::ids::{ClusterId, NodeId, PartitionId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An entry of the metadata group's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +56,20 @@ pub enum Command {
         /// Its new standing; not [`Standing::Left`].
         to: Standing,
     },
+    /// Raises the feature level. Needs level 2 of all members.
+    RaiseLevel {
+        /// The new level.
+        level: u16,
+        /// Those who have said that they understand it. Without effect if there are others by now.
+        members: BTreeSet<NodeId>,
+    },
+    /// Changes the product's settings that are not fixed. Needs level 2.
+    ChangeSettings {
+        /// The revision that they replace. Without effect if there is another one by now.
+        base: u64,
+        /// Opaque.
+        settings: Bytes,
+    },
 }
 
 /// Whether a node belongs to the cluster, and whether it should hold partitions.
@@ -92,4 +106,6 @@ pub enum Outcome {
     Node(NodeId),
     /// The command did not fit the state; nothing changed.
     Refused,
+    /// The settings are those of the command, in this revision.
+    Revision(u64),
 }

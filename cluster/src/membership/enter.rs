@@ -3,6 +3,7 @@
 use super::answering::Answering;
 use super::command::NodeAddress;
 use super::join::{Answer, Ask, ask};
+use crate::config::Config;
 use crate::environment::{Backoff, Environment};
 use crate::ids::{ClusterId, NodeId};
 use crate::state_machine::Host;
@@ -33,17 +34,18 @@ pub enum Entrance {
     Creates,
 }
 
-/// Asks the nodes at `addresses` in turn until a member of a cluster lets this node in, or until all are as new as this one and it
+/// Asks the nodes at `config.join` in turn until a member of a cluster lets this node in, or until all are as new as this one and it
 /// is this one that has to create their cluster. An error means that the cluster refuses this node.
 pub async fn enter(
     environment: &Environment,
-    addresses: &[String],
+    config: &Config,
     entry: u128,
     node: &NodeAddress,
     answering: &Answering,
     host: &dyn Host,
 ) -> Result<Entrance, String> {
-    let question = Ask::Enter { entry, node: node.clone() };
+    let own = config.build.feature_level;
+    let question = (Ask::Enter { entry, node: node.clone() }, own);
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     let mut last_reason = String::new();
     let mut agreed_since = None;
@@ -52,11 +54,16 @@ pub async fn enter(
         let mut new_nodes = BTreeMap::new();
         let mut missing = None;
         // Ask every node; one member that lets this node in is enough.
-        for address in addresses.iter().filter(|address| **address != node.cluster) {
+        for address in config.join.iter().filter(|address| **address != node.cluster) {
             match ask(environment, address, &question, ANSWER_TIMEOUT).await {
                 Ok((member, Answer::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
                 Ok((member, Answer::Refused)) => {
                     return Err(format!("cluster {} at {address} does not let this node in", member.cluster));
+                }
+                Ok((_, Answer::TooOld(level))) => {
+                    return Err(format!(
+                        "this build has feature level {own}, and is too old for the cluster of {address}, which has {level}"
+                    ));
                 }
                 Ok((_, Answer::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
                 Ok(_) => {

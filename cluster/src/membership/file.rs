@@ -31,6 +31,11 @@ const HEADER_BYTES: usize = 20;
 /// Largest content in bytes: far above what any of these files needs, so that a damaged length is refused.
 const CONTENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
+/// Whether these bytes say that they are of this kind's version.
+pub fn has_version(kind: Kind, bytes: &[u8]) -> bool {
+    bytes.get(4..8) == Some(&kind.version.to_le_bytes())
+}
+
 /// The file's bytes.
 pub fn encode<T: Serialize>(kind: Kind, value: &T) -> Vec<u8> {
     let content = postcard::to_allocvec(value).expect("plain data encodes into memory");
@@ -56,7 +61,7 @@ pub fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> io::Result<T> {
         return Err(invalid("not such a file"));
     }
     if number(4..8) != kind.version {
-        return Err(invalid(&format!("version {} is not known", number(4..8))));
+        return Err(invalid(&format!("version {} is not known: a newer build has written it", number(4..8))));
     }
     let length = u64::from_le_bytes(header[8..16].try_into().expect("eight bytes"));
     let checksum = crc32c::crc32c_append(crc32c::crc32c(&header[4..16]), content);
@@ -76,6 +81,11 @@ where
 }
 
 fn read_blocking<T: DeserializeOwned>(disk: &dyn Disk, kind: Kind) -> io::Result<Option<T>> {
+    read_bytes(disk, kind)?.map(|bytes| decode(kind, &bytes)).transpose()
+}
+
+/// The file's bytes, unchecked; `None` if there is none. Blocks.
+pub fn read_bytes(disk: &dyn Disk, kind: Kind) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(Path::new(kind.path), Access::Cached) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file?,
@@ -86,12 +96,17 @@ fn read_blocking<T: DeserializeOwned>(disk: &dyn Disk, kind: Kind) -> io::Result
     }
     let mut bytes = vec![0; usize::try_from(length).expect("checked against the limit")];
     file.read_at(&mut bytes, 0)?;
-    decode(kind, &bytes).map(Some)
+    Ok(Some(bytes))
 }
 
 /// Replaces the file durably.
 pub async fn write<T: Serialize>(environment: &Environment, kind: Kind, value: &T) -> io::Result<()> {
-    let (disk, bytes) = (environment.disk.clone(), encode(kind, value));
+    write_bytes(environment, kind, encode(kind, value)).await
+}
+
+/// Like [`write()`], with bytes of [`encode`].
+pub async fn write_bytes(environment: &Environment, kind: Kind, bytes: Vec<u8>) -> io::Result<()> {
+    let disk = environment.disk.clone();
     environment.tasks.blocking(move || write_blocking(&*disk, kind, |_| Ok(bytes))).await
 }
 

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// What is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ask {
-    /// A node wants to enter.
+    /// A node wants to enter. Its feature level follows the question, where builds of the first level do not look.
     Enter { entry: u128, node: NodeAddress },
     /// A member says where it is now.
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
@@ -47,6 +47,8 @@ pub enum Answer {
     MayNotRejoin(LifeRefusal),
     /// The nodes that the member reaches, and where.
     Nodes(Vec<(NodeId, Standing, String)>),
+    /// The cluster has this feature level, which is above that of the node.
+    TooOld(u16),
 }
 
 impl Ask {
@@ -65,17 +67,17 @@ impl Answer {
     pub fn of(outcome: Outcome) -> Answer {
         match outcome {
             Outcome::Node(id) => Answer::Entered(id),
-            Outcome::Done => Answer::Noted,
+            Outcome::Done | Outcome::Revision(_) => Answer::Noted,
             Outcome::Refused => Answer::Refused,
         }
     }
 }
 
-/// Asks one member. Returns who it is, and its answer.
+/// Sends one member an [`Ask`]. Returns who it is, and its answer.
 pub async fn ask(
     environment: &Environment,
     address: &str,
-    ask: &Ask,
+    ask: &impl Serialize,
     timeout: Duration,
 ) -> Result<(Identity, Answer), String> {
     let header = envelope::encode(ask);

@@ -6,7 +6,7 @@
 use super::addresses::Addresses;
 use super::command::{Command, Outcome};
 use super::file::{self, Kind};
-use super::state::State;
+use super::state::{Features, State};
 use crate::envelope;
 use crate::environment::{Environment, lock};
 use crate::ids::{LogPosition, NodeId};
@@ -24,6 +24,8 @@ use tokio::sync::{Notify, watch};
 pub const PATH: &str = "metadata";
 
 const KIND: Kind = Kind { path: PATH, magic: *b"HMMD", version: 1 };
+/// Once the feature level was raised: the same, followed by the [`Features`]. Older builds refuse it.
+const KIND_WITH_FEATURES: Kind = Kind { version: 2, ..KIND };
 
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,24 @@ pub struct Stored {
     pub state: State,
     /// The node that wrote it.
     pub node: NodeId,
+}
+
+impl Stored {
+    fn encode(&self) -> Vec<u8> {
+        match self.state.features == Features::default() {
+            true => file::encode(KIND, self),
+            false => file::encode(KIND_WITH_FEATURES, &(self, &self.state.features)),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> io::Result<Stored> {
+        if !file::has_version(KIND_WITH_FEATURES, bytes) {
+            return file::decode(KIND, bytes);
+        }
+        let (mut stored, features): (Stored, Features) = file::decode(KIND_WITH_FEATURES, bytes)?;
+        stored.state.features = features;
+        Ok(stored)
+    }
 }
 
 /// The machine, shared by its group and all who read the state.
@@ -66,7 +86,9 @@ pub fn decode_outcome(answer: &[u8]) -> io::Result<Outcome> {
 
 /// Reads the file; `None` if nothing was written yet.
 pub async fn read(environment: &Environment) -> io::Result<Option<Stored>> {
-    file::read(environment, KIND).await
+    let disk = environment.disk.clone();
+    let bytes = environment.tasks.blocking(move || file::read_bytes(&*disk, KIND)).await?;
+    bytes.as_deref().map(Stored::decode).transpose()
 }
 
 impl Machine {
@@ -146,7 +168,7 @@ impl Machine {
         if self.held().durable.position > Some(stored.position) {
             return Ok(()); // A snapshot has overtaken it.
         }
-        file::write(&self.environment, KIND, stored).await?;
+        file::write_bytes(&self.environment, KIND, stored.encode()).await?;
         self.held().durable = durable_of(stored);
         Ok(())
     }
@@ -191,7 +213,7 @@ impl StateMachine for Machine {
 
     async fn snapshot(&self) -> io::Result<Snapshot> {
         let stored = self.stored().ok_or_else(|| io::Error::other("there is no state to capture"))?;
-        let bytes = Bytes::from(file::encode(KIND, &stored));
+        let bytes = Bytes::from(stored.encode());
         Ok(Snapshot { durable: durable_of(&stored), chunks: Box::new(Chunks(bytes)) })
     }
 
@@ -200,7 +222,7 @@ impl StateMachine for Machine {
         while let Some(chunk) = chunks.next().await? {
             bytes.extend_from_slice(&chunk);
         }
-        let sent: Stored = file::decode(KIND, &bytes)?;
+        let sent = Stored::decode(&bytes)?;
         let stored = Stored { node: self.node, ..sent };
         self.persist(&stored).await?;
         let durable = durable_of(&stored);
@@ -268,10 +290,22 @@ mod tests {
         state.slots.truncate(4);
         let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
         let stored = Stored { position, membership: Bytes::from_static(b"members"), state, node: NodeId(2) };
-        let bytes = file::encode(KIND, &stored);
+        let bytes = stored.encode();
         lines.push(format!("metadata {}\n", hex(&bytes)));
         assert_eq!(lines.concat(), include_str!("../../tests/golden/metadata.v1"));
-        assert_eq!(file::decode::<Stored>(KIND, &bytes).unwrap(), stored);
+        assert_eq!(Stored::decode(&bytes).unwrap(), stored);
+
+        let mut raised = stored;
+        let raise = |members: &[NodeId]| Command::RaiseLevel { level: 2, members: members.iter().copied().collect() };
+        assert_eq!(raised.state.apply(raise(&[])), Outcome::Refused, "a member has not said what it understands");
+        let change = Command::ChangeSettings { base: 0, settings: Bytes::from_static(b"s") };
+        for (command, golden) in [(raise(&[NodeId(2)]), "0106020102"), (change, "0107000173")] {
+            assert_eq!(hex(&encode_command(&command)), golden);
+            raised.state.apply(command);
+        }
+        assert_eq!(raised.encode()[20..], [&bytes[20..], &[2, 1, 1, b's']].concat());
+        assert_eq!(Stored::decode(&raised.encode()).unwrap(), raised);
+        assert!(file::decode::<Stored>(KIND, &raised.encode()).is_err(), "an old build refuses it");
     }
 
     fn hex(bytes: &[u8]) -> String {

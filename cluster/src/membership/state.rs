@@ -6,7 +6,7 @@
 //! - a placement names only nodes that have not left, each at most once per partition, at least one.
 
 use super::command::{Command, NodeAddress, Outcome, Standing};
-use crate::config::PARTITIONS_MAX;
+use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use crate::ids::{ClusterId, NodeId, PartitionId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,26 @@ pub struct State {
     pub placement: BTreeMap<PartitionId, Vec<NodeId>>,
     /// How often the placement has changed.
     pub placement_version: u64,
+    /// Not in the first layout of the state, which old nodes read. [`super::machine`] stores it beside that.
+    #[serde(skip)]
+    pub features: Features,
+}
+
+/// The feature level, and what came with the second one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Features {
+    /// What all members understand. Never goes down.
+    pub level: u16,
+    /// How often `settings` have changed.
+    pub revision: u64,
+    /// The product's settings that are not fixed, opaque.
+    pub settings: Bytes,
+}
+
+impl Default for Features {
+    fn default() -> Features {
+        Features { level: FIRST_LEVEL, revision: 0, settings: Bytes::new() }
+    }
 }
 
 /// What is fixed when a cluster is created.
@@ -72,6 +92,12 @@ impl State {
             Command::SetStanding { id, from, to } => self.set_standing(id, from, to),
             Command::RemoveNode { id } => self.remove_node(id),
             Command::Place { base, placement } => self.place(base, placement),
+            Command::RaiseLevel { members, .. } if !self.members().is_subset(&members) => Outcome::Refused,
+            Command::RaiseLevel { level, .. } => {
+                self.features.level = self.features.level.max(level);
+                Outcome::Done
+            }
+            Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
         }
     }
 
@@ -154,6 +180,17 @@ impl State {
             }
             _ => Outcome::Refused,
         }
+    }
+
+    fn change_settings(&mut self, base: u64, settings: Bytes) -> Outcome {
+        let features = &mut self.features;
+        if features.settings != settings {
+            if base != features.revision {
+                return Outcome::Refused;
+            }
+            (features.revision, features.settings) = (base + 1, settings);
+        }
+        Outcome::Revision(features.revision)
     }
 
     fn place(&mut self, base: u64, placement: BTreeMap<PartitionId, Vec<NodeId>>) -> Outcome {

@@ -6,6 +6,7 @@
 mod directory;
 mod founding;
 mod leaving;
+mod levels;
 mod lives;
 mod slow;
 mod space;

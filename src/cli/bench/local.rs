@@ -18,7 +18,7 @@ use futures::future::join_all;
 use hourmark::aggregate::{Watermark, WindowTable};
 use hourmark::domain::{Acceptance, MS_PER_HOUR, SLOTS, SketchConfig, TimeLimits};
 use hourmark::format::{BatchBuilder, Entry, EventsEntry, Part};
-use hourmark::ingest::{self, PartitionEvents, Request};
+use hourmark::ingest::{self, Expired, PartitionEvents, Request};
 use serde::Serialize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -149,9 +149,16 @@ impl Pipeline {
             let index = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(body) = self.load.bodies.get(index) else { return Ok(()) };
             let failed = |error: &dyn std::error::Error| Failure::new(Exit::Failed, format!("body {index}: {error}"));
-            let request =
-                Request::read_with(&mut builder, &body.bytes, self.format, TimeLimits::NONE, &self.slots, &mut |_| {})
-                    .map_err(|error| failed(&error))?;
+            let request = Request::read_with(
+                &mut builder,
+                &body.bytes,
+                self.format,
+                TimeLimits::NONE,
+                Expired::default(),
+                &self.slots,
+                &mut |_| {},
+            )
+            .map_err(|error| failed(&error))?;
             let mut parts = request.partitions;
             // Threads start with different partitions, so that they rarely wait for each other's lock.
             let begin = index % parts.len().max(1);

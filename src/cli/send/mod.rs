@@ -6,14 +6,17 @@
 //!
 //! All requests have the same producer, and the position of their body in the input as sequence. So a request whose answer
 //! was lost can be sent again, to any server, and counts once. The same holds for a whole run that is repeated with the same
-//! `--producer`.
+//! `--producer`. That of a file comes from its content, so a file that is sent twice counts once.
 
+mod advice;
 mod chunk;
 mod encode;
 mod ledger;
+mod lines;
 mod report;
 mod source;
 
+pub use chunk::{Chunker, Piece};
 pub use source::Source;
 
 use super::body_format::BodyFormat;
@@ -23,7 +26,7 @@ use super::output::{self, Output};
 use super::process::tell;
 use super::signals::Signals;
 use bytes::Bytes;
-use chunk::{Body, Chunker, LINES_MAX, Piece};
+use chunk::{Body, LINES_MAX};
 use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use encode::encode;
 use futures::future::BoxFuture;
@@ -32,10 +35,11 @@ use hourmark::client::{Client, Error, Events, LineError, Receipt};
 use hourmark::config::{format_bytes, parse_bytes};
 use hourmark::domain::ProducerId;
 use ledger::Ledger;
+use lines::Lines;
 use report::Report;
 use std::cell::Cell;
 use std::io::{self, IsTerminal as _, Read, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -48,6 +52,8 @@ use tokio::time::Instant;
 /// Requests without an answer are sent again, to the next server if there are several, until --timeout has passed
 /// without progress; each event counts once all the same. Prints accepted, duplicate (counted before) and rejected on
 /// stdout; rejected lines go to stderr with number and reason, and the exit code is 1 if there are any.
+///
+/// A file that the same user has sent before, unchanged, is recognised and not counted twice. Input from a pipe is not.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 An event:
@@ -86,12 +92,18 @@ pub struct Arguments {
     /// Compress bodies: this saves network traffic and costs CPU time on both sides
     #[arg(long, value_name = "HOW", value_enum, default_value_t = Compression::None)]
     compress: Compression,
-    /// Identity of this run; the same input under the same identity counts once [default: random]
+    /// Identity of this run; the same input under the same identity counts once [default: from the file's content]
     #[arg(long, value_name = "ID", value_parser = producer)]
     producer: Option<ProducerId>,
     /// Skip the bodies before this one, to continue a run that failed midway
     #[arg(long, value_name = "NUMBER", default_value_t = 0, requires = "producer")]
     resume_at: u64,
+    /// Count the file even if it was sent before, as after it was erased
+    #[arg(long, conflicts_with = "producer")]
+    again: bool,
+    /// Send only these lines, such as 3,17-20, once they are mended
+    #[arg(long, value_name = "NUMBERS")]
+    lines: Option<Lines>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -130,8 +142,11 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     }
     let source = Source::open(path).map_err(|error| Failure::new(Exit::Usage, format!("opening {name}: {error}")))?;
     let mut report = Report::new(source.length, arguments.rejects.as_deref())?;
+    let file = path.filter(|_| source.length.is_some());
+    let of_content = arguments.producer_of(file).map_err(|error| Failure::io(format!("reading {name}"), &error))?;
+    let is_of_content = of_content.is_some();
     let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
-    let producer = named.unwrap_or_else(|| format!("send-{:032x}", SystemEntropy.next_u128()));
+    let producer = named.or(of_content).unwrap_or_else(|| format!("send-{:032x}", SystemEntropy.next_u128()));
     let sender = Sender {
         client,
         producer,
@@ -142,17 +157,34 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         tasks: Tasks::new(Arc::new(ThreadPool::default())),
     };
     let mut ledger = Ledger::default();
-    let flow = Flow { sender: &sender, arguments, input: &name };
+    let flow = Flow { sender: &sender, arguments, input: &name, is_of_content };
     let failure = flow.run(source, &mut ledger, &mut report).await.err();
     report.refused(&ledger.remaining())?;
+    let refused = report.refused_lines().filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0);
     output::print(&report.finish(&ledger, &sender.producer, arguments.output.format())?)?;
-    match failure {
-        Some(failure) => {
+    if let Some(failure) = failure {
+        if !failure.message.ends_with(SENT_BEFORE) {
             tell(flow.how_to_continue(&ledger));
-            Err(failure)
         }
-        None if ledger.totals.rejected > 0 => Err(Failure::reported(Exit::Failed)),
-        None => Ok(()),
+        return Err(failure);
+    }
+    let (servers, is_partial) = (arguments.connection.flags(), arguments.lines.is_some() || arguments.resume_at > 0);
+    let run = advice::Run { file, servers, is_partial, totals: &ledger.totals, refused: refused.as_ref() };
+    run.advice().into_iter().for_each(tell);
+    if ledger.totals.rejected > 0 { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
+}
+
+/// What a refused sequence means if the producer comes from the file's content.
+const SENT_BEFORE: &str =
+    "\nThis file was sent before, at least in part, and is not counted twice. To count it anew: --again";
+
+impl Arguments {
+    /// The producer by which the cluster recognises a file that this user sends again.
+    fn producer_of(&self, file: Option<&Path>) -> io::Result<Option<String>> {
+        let Some(file) = file.filter(|_| !self.again && self.producer.is_none()) else { return Ok(None) };
+        let more =
+            format!("\0{}\0{}", std::env::var("USER").unwrap_or_default(), self.lines.clone().unwrap_or_default());
+        Ok(Some(format!("file-{:032x}", source::fingerprint(file, &more)?)))
     }
 }
 
@@ -246,6 +278,8 @@ struct Flow<'a> {
     sender: &'a Sender,
     arguments: &'a Arguments,
     input: &'a str,
+    /// Whether the producer comes from the file's content.
+    is_of_content: bool,
 }
 
 impl Flow<'_> {
@@ -259,7 +293,7 @@ impl Flow<'_> {
         let mut idle = Some(Chunker::new(source.reader, self.arguments.body_bytes));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         loop {
-            let has_room = in_flight.len() < usize::from(self.arguments.connections) && ledger.may_begin(next_piece);
+            let has_room = in_flight.len() < self.connections(ledger) && ledger.may_begin(next_piece);
             if has_room
                 && failure.is_none()
                 && let Some(chunker) = idle.take()
@@ -307,6 +341,11 @@ impl Flow<'_> {
         failure.map_or(Ok(()), Err)
     }
 
+    /// The first body of a file goes alone. If the file was sent before in other bodies, it is refused before any other can count.
+    fn connections(&self, ledger: &Ledger) -> usize {
+        if self.is_of_content && ledger.totals.requests == 0 { 1 } else { self.arguments.connections.into() }
+    }
+
     fn cut(&self, mut chunker: Chunker<Box<dyn Read + Send>>) -> BoxFuture<'static, Cut> {
         let tasks = self.sender.tasks.clone();
         Box::pin(async move {
@@ -327,10 +366,14 @@ impl Flow<'_> {
         ledger: &mut Ledger,
         report: &mut Report,
     ) -> Result<Option<(Body, u64)>, Failure> {
-        let refused = match piece {
-            _ if number < self.arguments.resume_at => ledger.leave_out(number),
-            Piece::Body(body) => return Ok(Some((body, position.load(Ordering::Relaxed)))),
-            Piece::TooLong(line) => {
+        let piece = match &self.arguments.lines {
+            Some(lines) => lines.select(piece),
+            None => Some(piece),
+        };
+        let refused = match piece.filter(|_| number >= self.arguments.resume_at) {
+            None => ledger.leave_out(number),
+            Some(Piece::Body(body)) => return Ok(Some((body, position.load(Ordering::Relaxed)))),
+            Some(Piece::TooLong(line)) => {
                 let message = "the line is longer than 1 MiB".to_owned();
                 ledger.refuse(number, LineError { line, code: "line_too_long".into(), message })
             }
@@ -350,6 +393,9 @@ impl Flow<'_> {
             }
             Err(error) => {
                 let hint = match &error {
+                    Error::Refused(refusal) if refusal.code.starts_with("sequence_") && self.is_of_content => {
+                        SENT_BEFORE
+                    }
                     Error::Refused(refusal) if refusal.code.starts_with("sequence_") => {
                         "\nThe producer is known with other bodies; send other input, or in other bodies, as another --producer"
                     }
@@ -366,9 +412,10 @@ impl Flow<'_> {
     /// Says how to continue after a failure without counting anything twice.
     fn how_to_continue(&self, ledger: &Ledger) -> String {
         let format = if self.arguments.body_format == BodyFormat::Binary { " --format binary" } else { "" };
+        let lines = self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {lines}"));
         format!(
             "To go on without counting anything twice, send the same input again with\n  --producer {} --resume-at {} \
-             --body-bytes {}{format}",
+             --body-bytes {}{format}{lines}",
             self.sender.producer,
             ledger.first_open(),
             self.arguments.body_bytes

@@ -1,6 +1,8 @@
 //! What `hourmark send` prints: progress while it runs, refused lines, and the totals at the end.
 
+use super::advice::RUNS_MAX;
 use super::ledger::{Ledger, Totals};
+use super::lines::Lines;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Format, Table, json};
 use crate::cli::process::tell;
@@ -21,6 +23,8 @@ pub struct Report {
     bar: ProgressBar,
     started: Instant,
     rejects: Rejects,
+    /// `None` once they are too many.
+    refused: Option<Lines>,
 }
 
 /// Where refused lines go.
@@ -56,7 +60,7 @@ impl Report {
             None => Rejects::Stderr { shown: 0, is_terminal },
         };
         let bar = if is_terminal { bar(length) } else { ProgressBar::hidden() };
-        Ok(Report { bar, started: Instant::now(), rejects })
+        Ok(Report { bar, started: Instant::now(), rejects, refused: Some(Lines::default()) })
     }
 
     /// Shows the progress; `position`: bytes of the input that were sent.
@@ -70,6 +74,8 @@ impl Report {
     /// Prints refused lines.
     pub fn refused(&mut self, errors: &[LineError]) -> Result<(), Failure> {
         for error in errors {
+            self.refused.iter_mut().for_each(|lines| lines.push(error.line));
+            self.refused.take_if(|lines| lines.runs() > RUNS_MAX);
             match &mut self.rejects {
                 Rejects::File(file) => {
                     let line = serde_json::to_string(error).expect("numbers and texts are always JSON");
@@ -85,6 +91,11 @@ impl Report {
             }
         }
         Ok(())
+    }
+
+    /// The numbers of the refused lines, unless they are too many.
+    pub fn refused_lines(&self) -> Option<Lines> {
+        self.refused.clone()
     }
 
     /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.

@@ -5,6 +5,7 @@ use std::io::{self, Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// The first bytes of a gzip stream (RFC 1952).
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -53,6 +54,16 @@ impl Source {
         };
         Ok(Source { reader, position, length })
     }
+}
+
+/// A hash of a file's bytes and of `more`.
+pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
+    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Xxh3Default::new(), vec![0; 256 << 10]);
+    while let count @ 1.. = file.read(&mut buffer)? {
+        hasher.update(&buffer[..count]);
+    }
+    hasher.update(more.as_bytes());
+    Ok(hasher.digest128())
 }
 
 /// Counts the bytes that are read.

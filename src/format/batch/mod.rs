@@ -75,7 +75,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Calls `fold` with each app and its events.
-    pub fn for_each_app(self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)])) {
+    pub fn for_each_app(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)])) {
         let mut rest = &self.events[..];
         self.for_each_group(|app_id, count| {
             let (events, others) = rest.split_at(count);

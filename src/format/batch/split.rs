@@ -6,12 +6,12 @@ use crate::domain::EventTime;
 use bytes::Bytes;
 
 impl Batch<'_> {
-    /// Encodes a batch for each share that has events whose times `is_taken`. `share_of` tells the share of an app. Returns
+    /// Encodes a batch for each share that has events whose app and time `is_taken`. `share_of` tells the share of an app. Returns
     /// (share, number of events, batch), ascending by share.
     pub fn split_by(
         self,
         share_of: impl Fn(&str) -> u16,
-        is_taken: impl Fn(EventTime) -> bool,
+        is_taken: impl Fn(&str, EventTime) -> bool,
     ) -> Vec<(u16, u32, Bytes)> {
         let mut groups: Vec<(u16, &str, std::ops::Range<usize>)> = Vec::with_capacity(self.apps);
         let mut start = 0;
@@ -28,7 +28,7 @@ impl Batch<'_> {
             events.clear();
             for (_, app_id, places) in groups {
                 let before = events.len();
-                events.extend(self.events[places.clone()].iter().filter(|(time, _)| is_taken(*time)));
+                events.extend(self.events[places.clone()].iter().filter(|(time, _)| is_taken(app_id, *time)));
                 let count = u32::try_from(events.len() - before).expect("fewer events than a batch has bytes");
                 if count > 0 {
                     directory.push((app_id.as_bytes(), count));
@@ -69,7 +69,7 @@ mod tests {
             Batch::decode(&bytes).unwrap().for_each_app(|app, own| {
                 own.iter().filter(|(time, _)| time.0 < latest).for_each(|(time, value)| taken.add(app, *time, *value));
             });
-            prop_assert_eq!(batch.split_by(share, |time| time.0 < latest), taken.finish_by(share));
+            prop_assert_eq!(batch.split_by(share, |_, time| time.0 < latest), taken.finish_by(share));
         }
     }
 }

@@ -213,7 +213,7 @@ async fn sequences_do_not_run_away_from_an_entry_that_hangs() {
     assert!(hung.is_ok());
     let sequence = |bytes: &Bytes| match Entry::decode(bytes).unwrap() {
         Entry::Events(entry) => entry.edge_sequence,
-        Entry::Checkpoint(_) => unreachable!(),
+        Entry::Checkpoint(_) | Entry::Command(_) => unreachable!(),
     };
     fixture.log.partition(0, |partition| {
         let while_hung = partition.appends.iter().filter(|(time, _)| *time < begin + ATTEMPT_MAX);

@@ -22,6 +22,7 @@ pub fn append(append: ClusterAppend, tasks: Tasks) -> Arc<dyn Append> {
         () if has("append-twice") => Arc::new(AppendTwice(append)),
         () if has("lost-acks") => Arc::new(LostAcks { append, entries: AtomicU64::new(0) }),
         () if has("forgetful-receipt") => Arc::new(ForgetfulReceipt(append)),
+        () if has("expired-returns") => Arc::new(TakesExpired(append)),
         () => append,
     }
 }
@@ -121,4 +122,18 @@ impl Append for ForgetfulReceipt {
 
 fn encode(verdicts: &Verdicts) -> Bytes {
     postcard::to_allocvec(verdicts).expect("memory is there").into()
+}
+
+/// Does not say what has expired.
+struct TakesExpired(Arc<ClusterAppend>);
+
+#[async_trait]
+impl Append for TakesExpired {
+    fn slots(&self) -> Arc<[PartitionId]> {
+        self.0.slots()
+    }
+
+    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        self.0.append(partition, entry, deadline).await
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::chosen::has;
 use crate::domain::Hour;
-use crate::format::Entry;
+use crate::format::{Command, CommandEntry, Entry};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::lock;
@@ -18,6 +18,7 @@ pub fn machine(machine: Arc<dyn StateMachine>, seed: u64) -> Arc<dyn StateMachin
         () if has("diverging-replica") => {
             Arc::new(Changed { machine, change: diverge, is_hit: seed.is_multiple_of(2) })
         }
+        () if has("skips-erasure") => Arc::new(Changed { machine, change: only_count, is_hit: seed.is_multiple_of(3) }),
         () if has("lost-quarantine") => Arc::new(Changed { machine, change: lose_quarantine, is_hit: true }),
         () if has("early-week") => Arc::new(Changed { machine, change: early_week, is_hit: true }),
         () if has("shifted-hour") => Arc::new(Changed { machine, change: shift_hour, is_hit: true }),
@@ -172,6 +173,16 @@ fn shift_hour(entry: Entry) -> Entry {
                 hour.0 += 1;
             }
             Entry::Checkpoint(checkpoint)
+        }
+        other => other,
+    }
+}
+
+/// Counts what it should erase.
+fn only_count(entry: Entry) -> Entry {
+    match entry {
+        Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) }) => {
+            Entry::Command(CommandEntry { envelope, command: Command::Count(selection) })
         }
         other => other,
     }

@@ -7,6 +7,7 @@
 mod append;
 mod chosen;
 mod disk;
+mod eraser;
 mod leaders;
 mod machine;
 mod partition;
@@ -15,6 +16,7 @@ mod stored;
 pub use append::append;
 pub use chosen::has;
 pub use disk::environment;
+pub use eraser::eraser;
 pub use leaders::leaders;
 pub use machine::machine;
 pub use partition::partition;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// Adds the planted bug, if there is one here.
 pub fn stored(stored: Arc<dyn StoredReads>) -> Arc<dyn StoredReads> {
-    let bugs = ["rounded-ranges", "young-revisions", "ignores-after"];
+    let bugs = ["rounded-ranges", "young-revisions", "ignores-after", "caches-erased"];
     if bugs.into_iter().any(has) { Arc::new(Misread { stored, first: Mutex::default() }) } else { stored }
 }
 
@@ -27,6 +27,10 @@ struct Misread {
 impl StoredReads for Misread {
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
         let mut found = self.stored.hours(partition, selection).await?;
+        if has("caches-erased") {
+            // An hour that comes anew gets the version of the erased one.
+            found.at.revision_floor = 0;
+        }
         for (hour, row) in &mut found.rows {
             let row = Arc::make_mut(row);
             if has("rounded-ranges") && is_range(selection) {

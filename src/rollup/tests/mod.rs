@@ -3,6 +3,7 @@
 mod blocks;
 mod crashes;
 pub(super) mod disk;
+mod erasures;
 mod reads;
 mod replicas;
 mod store;

@@ -137,7 +137,7 @@ impl Run {
                 self.log.push(Payload::Blank);
             }
             Step::Garbage(bytes) => {
-                self.log.push(Payload::Data(Bytes::from([&[9][..], &bytes].concat())));
+                self.log.push(Payload::Data(Bytes::from([&[2][..], &bytes].concat())));
             }
             Step::Checkpoint { share, poisoned, is_early } => self.checkpoint(share, poisoned, is_early),
             Step::StaleCheckpoint => {

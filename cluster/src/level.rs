@@ -1,0 +1,46 @@
+//! The feature level: the entries, fields and requests that all members understand.
+//!
+//! Each node reports the level of its build. When all members have reported a higher one than the cluster has, the metadata's leader
+//! raises it. It never goes down, and a node below it is not let in, or stops.
+
+use crate::ids::GroupId;
+use crate::membership::command::{Command, Standing};
+use crate::node::Node;
+use crate::steward;
+use std::sync::Arc;
+
+/// Raises the level whenever this node leads the metadata group and all members are ready for it.
+pub async fn run(node: Arc<Node>) {
+    loop {
+        tokio::time::sleep(node.config().report_interval).await;
+        if let Err(reason) = check_own(&node) {
+            return node.environment().tasks.fail(reason);
+        }
+        if node.leaderships.of(GroupId::METADATA).is_some() {
+            raise(&node).await;
+        }
+    }
+}
+
+/// Raises the level to the lowest of all members, if that is higher.
+pub async fn raise(node: &Arc<Node>) {
+    let state = node.state();
+    // A node that was removed may still hold replicas.
+    let present = state.nodes.keys().filter(|id| state.standing(**id) != Standing::Left || node.is_alive(**id));
+    let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
+    if let Some(level) = common.filter(|common| *common > state.features.level) {
+        tracing::info!(level, "all nodes understand a higher feature level");
+        steward::propose(node, &Command::RaiseLevel { level, members: state.members() }).await;
+    }
+}
+
+/// An error if this build is too old for the cluster.
+pub fn check_own(node: &Node) -> Result<(), String> {
+    let (own, level) = (node.config().build.feature_level, node.state().features.level);
+    if own >= level {
+        return Ok(());
+    }
+    Err(format!(
+        "this build has feature level {own}, and is too old for its cluster, which has {level}: start a newer one"
+    ))
+}

@@ -1,0 +1,50 @@
+//! What erasing and the retention need from the rest of the node.
+
+use crate::domain::{Erased, Expiry, ProducerId, Retention};
+use crate::format::{Command, Token};
+use async_trait::async_trait;
+use cluster::NodeId;
+use std::collections::BTreeSet;
+
+/// Gives commands to partitions. `src/node` implements it.
+#[async_trait]
+pub trait Eraser: Send + Sync + 'static {
+    /// Has all partitions that it concerns carry out a command. With a `key`, each does so once, however often this is called.
+    async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError>;
+
+    /// The retention as far as this node knows it, now.
+    fn expiry(&self) -> Expiry;
+
+    /// Changes the retention in the cluster's settings, and returns their revision. `base`: only if they have this one now.
+    async fn set_retention(&self, retention: &Retention, base: Option<u64>) -> Result<u64, CommandError>;
+}
+
+/// What a command has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// What it has found.
+    pub erased: Erased,
+    /// Whether any partition had it before.
+    pub is_repeat: bool,
+    /// Where it stands in the logs.
+    pub token: Token,
+    /// Nodes with replicas that are not known to have carried it out yet.
+    pub pending_nodes: BTreeSet<NodeId>,
+}
+
+/// Why a command has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CommandError {
+    /// These nodes would not understand it. Nothing was done.
+    #[error("not all nodes can do this yet: update or remove node {0}")]
+    OldNodes(String),
+    /// The settings have another revision. Nothing was done.
+    #[error("the settings were changed meanwhile: read them again")]
+    Conflict,
+    /// It does not fit into an entry of the log.
+    #[error("the selection is too large for an entry of the log: send it in parts")]
+    TooLarge,
+    /// It may be carried out by some partitions, all or none.
+    #[error("{0}; it may have been done or not: repeat it, with the same Idempotency-Key if it has one")]
+    Unavailable(String),
+}

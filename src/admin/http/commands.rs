@@ -1,0 +1,93 @@
+//! What the routes that give commands share: how requests are read, and outcomes answered.
+
+use super::state::RETRY_AFTER;
+use crate::admin::eraser::{CommandError, Eraser};
+use crate::admin::erasures::EraseAnswer;
+use crate::domain::{Erased, ProducerId, Selection};
+use crate::format::Command;
+use crate::http::{Problem, read_parameters};
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+/// Enough for the most ranges, with the longest names.
+const BODY_BYTES_MAX: usize = 8 << 20;
+
+/// The parameters of routes that have a body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DryRun {
+    pub dry_run: Option<String>,
+}
+
+/// Reads the query string. An empty value is refused: a variable that a script has not set must not widen what is erased.
+pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
+    let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
+    match pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).find(|(_, value)| value.is_empty()) {
+        Some((name, _)) => Err(Problem::bad_parameter(name, "has no value")),
+        None => read_parameters(uri),
+    }
+}
+
+/// Reads a parameter that is `true` or `false`.
+pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
+    value.map_or(Ok(false), str::parse).map_err(|_| Problem::bad_parameter(name, "is true or false"))
+}
+
+/// Reads a body. It must say that it is JSON, which a form on a foreign page cannot.
+pub async fn json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Problem> {
+    let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json")) {
+        let detail = "send it with Content-Type: application/json";
+        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail));
+    }
+    let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
+    let bytes = bytes.map_err(|_| Problem::bad_parameter("body", "is incomplete, or larger than 8 MiB"))?;
+    serde_json::from_slice(&bytes).map_err(|error| Problem::bad_parameter("body", error))
+}
+
+/// The request's `Idempotency-Key`, as the producer that partitions remember it by.
+pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
+    let key = key.to_str().ok().filter(|key| (1..=200).contains(&key.len()));
+    // No producer of events has such a name, because a header's value cannot begin with a blank.
+    let producer = key.and_then(|key| ProducerId::new(&format!(" {key}")));
+    producer
+        .map(Some)
+        .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "takes 1 to 200 printable ASCII characters"))
+}
+
+/// Erases the selection, or only counts it.
+pub async fn give(
+    eraser: &dyn Eraser,
+    selection: Selection,
+    dry_run: bool,
+    key: Option<ProducerId>,
+) -> Result<EraseAnswer, Problem> {
+    let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
+    let outcome = eraser.give(command, key).await?;
+    let Erased { apps, hours, events } = outcome.erased;
+    let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
+    Ok(EraseAnswer {
+        apps,
+        hours,
+        events,
+        dry_run,
+        repeated: outcome.is_repeat,
+        token: outcome.token.to_string(),
+        pending_nodes,
+    })
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Problem {
+        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
+        match error {
+            CommandError::OldNodes(_) => conflict("feature_level"),
+            CommandError::Conflict => conflict("settings_changed"),
+            CommandError::TooLarge => Problem::bad_parameter("body", error),
+            CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), RETRY_AFTER),
+        }
+    }
+}

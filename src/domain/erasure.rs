@@ -1,0 +1,58 @@
+//! Which hours of which apps are erased, and how much that was.
+
+use super::{AppId, Expiry, Hour};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::{AddAssign, Range};
+
+/// Hours of apps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    /// Apps by name, each with ranges that are ascending by their start.
+    Named(BTreeMap<AppId, Vec<Range<Hour>>>),
+    /// The same hours of all apps whose names begin so.
+    Prefix(String, Range<Hour>),
+    /// All that has expired.
+    Expired(Expiry),
+}
+
+impl Selection {
+    /// The next selected hours of an app, none of them before `from`.
+    pub fn next_hours(&self, app: &str, from: Hour) -> Option<Range<Hour>> {
+        let rest = |hours: &Range<Hour>| Some(hours.start.max(from)..hours.end).filter(|rest| !rest.is_empty());
+        match self {
+            Selection::Named(apps) => apps.get(app)?.iter().find_map(rest),
+            Selection::Prefix(prefix, hours) => rest(hours).filter(|_| app.starts_with(prefix)),
+            Selection::Expired(expiry) => rest(&(Hour(0)..expiry.horizon(app.as_bytes()))),
+        }
+    }
+
+    /// Whether an hour of an app is selected.
+    pub fn contains(&self, app: &str, hour: Hour) -> bool {
+        self.next_hours(app, hour).is_some_and(|hours| hours.start == hour)
+    }
+
+    /// Whether any of these hours of an app is selected.
+    pub fn overlaps(&self, app: &str, hours: &Range<Hour>) -> bool {
+        self.next_hours(app, hours.start).is_some_and(|next| next.start < hours.end)
+    }
+}
+
+/// How much an erasure has removed, or would remove.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erased {
+    /// Apps that had any of it.
+    pub apps: u64,
+    /// Hours with events, of all apps together.
+    pub hours: u64,
+    /// Events in these hours, quarantined ones included.
+    pub events: u64,
+}
+
+impl AddAssign for Erased {
+    fn add_assign(&mut self, other: Erased) {
+        self.apps += other.apps;
+        self.hours += other.hours;
+        self.events += other.events;
+    }
+}

@@ -1,0 +1,94 @@
+//! A command in a partition's log, in the envelope that makes a repeated append harmless.
+//!
+//! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard. It needs feature level [`super::LEVEL_COMMANDS`].
+
+use super::codec::{self, Error};
+use crate::domain::{Expiry, Identity, Selection};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+const LAYOUT: &str = "command";
+const VERSION: u8 = 1;
+
+/// A command and who gave it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommandEntry {
+    /// Has one part, which is the command.
+    pub envelope: Envelope,
+    /// What to do.
+    pub command: Command,
+}
+
+/// An entry without what it carries: all that replicas need to tell it from a repeat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Envelope {
+    /// The node that made it, by a random number of its last start.
+    pub edge: u128,
+    /// Its number at that edge.
+    pub edge_sequence: u64,
+    /// That node's wall clock when it made the entry, ms since the epoch.
+    pub stamp_ms: u64,
+    /// Producer and sequence of each part, if it has them.
+    pub identities: Vec<Option<Identity>>,
+}
+
+/// What replicas do to the rollups of all events before it in the log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Counts what [`Command::Erase`] would remove.
+    Count(Selection),
+    /// Removes these hours. If they have expired, later events for them are dropped, too.
+    Erase(Selection),
+}
+
+impl Command {
+    /// The hours that it is about.
+    pub fn selection(&self) -> &Selection {
+        let (Command::Count(selection) | Command::Erase(selection)) = self;
+        selection
+    }
+
+    /// What it removes from a state whose last expiry was `last`.
+    pub fn erases(&self, last: &Expiry) -> Option<&Selection> {
+        match self {
+            Command::Count(_) => None,
+            Command::Erase(Selection::Expired(expiry)) if !expiry.may_follow(last) => None,
+            Command::Erase(selection) => Some(selection),
+        }
+    }
+}
+
+impl CommandEntry {
+    pub(super) fn encode(&self) -> Bytes {
+        codec::seal_value(VERSION, self)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<CommandEntry, Error> {
+        let entry: CommandEntry = codec::open(LAYOUT, VERSION, bytes)?.last_value()?;
+        if entry.envelope.identities.len() == 1 { Ok(entry) } else { Err(Error::Invalid(LAYOUT, "number of parts")) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{AppId, Hour, Retention};
+    use crate::format::{Entry, golden};
+
+    #[test]
+    fn bytes_are_the_golden_ones() {
+        let retention = Retention([("a".to_owned(), Some(24)), ("ab".to_owned(), None)].into());
+        let commands = [
+            ("named", Command::Erase(Selection::Named([(AppId::new("a").unwrap(), vec![Hour(1)..Hour(300)])].into()))),
+            ("prefix", Command::Count(Selection::Prefix("a".to_owned(), Hour(0)..Hour(9)))),
+            ("expired", Command::Erase(Selection::Expired(Expiry { revision: 2, retention, now: Hour(500_000) }))),
+        ];
+        for (name, command) in commands {
+            let envelope = Envelope { edge: 7, edge_sequence: 8, stamp_ms: 9, identities: vec![None] };
+            let entry = Entry::Command(CommandEntry { envelope, command });
+            golden::check(&format!("command-{name}-v1"), &entry.encode());
+            assert_eq!(Entry::stamp_of(&entry.encode()), Some(9));
+            assert_eq!(Entry::decode(&entry.encode()), Ok(entry));
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Feature levels: what a node may write or send once all members of its cluster understand it.
+
+/// Commands in a partition's log, questions for their outcome, version 3 of a partition's state, and settings that change.
+pub const LEVEL_COMMANDS: u16 = 2;
+
+/// The highest level that this build understands.
+pub const FEATURE_LEVEL: u16 = LEVEL_COMMANDS;

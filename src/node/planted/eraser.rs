@@ -1,0 +1,40 @@
+//! Planted bugs in giving commands.
+
+use super::chosen::has;
+use crate::admin::{CommandError, Eraser, Outcome};
+use crate::domain::{Expiry, ProducerId, Retention, Selection};
+use crate::format::Command;
+use async_trait::async_trait;
+use std::sync::Arc;
+
+/// Adds the planted bug, if there is one here.
+pub fn eraser(eraser: Arc<dyn Eraser>) -> Arc<dyn Eraser> {
+    if has("erases-again") || has("expired-returns") { Arc::new(Forgetful(eraser)) } else { eraser }
+}
+
+/// Forgets the key of an erasure, or a retention once it has erased by it.
+struct Forgetful(Arc<dyn Eraser>);
+
+#[async_trait]
+impl Eraser for Forgetful {
+    async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
+        let outcome = self.0.give(command.clone(), key).await?;
+        match command {
+            Command::Erase(Selection::Expired(expiry)) if has("expired-returns") => {
+                let forgotten = Expiry { retention: Retention::default(), ..expiry };
+                self.0.give(Command::Erase(Selection::Expired(forgotten)), None).await?;
+            }
+            command if outcome.is_repeat && has("erases-again") => drop(self.0.give(command, None).await?),
+            _ => {}
+        }
+        Ok(outcome)
+    }
+
+    fn expiry(&self) -> Expiry {
+        self.0.expiry()
+    }
+
+    async fn set_retention(&self, retention: &Retention, base: Option<u64>) -> Result<u64, CommandError> {
+        self.0.set_retention(retention, base).await
+    }
+}

@@ -1,0 +1,187 @@
+//! Erasing and retention, as people use them after an accident.
+
+use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three};
+use serde_json::json;
+use std::path::Path;
+use std::process::Command;
+
+const T: &str = "2026-03-01T10:15:03Z";
+const HOUR: &str = "/v1/apps/shop/hours/2026-03-01T10";
+
+fn delete(node: &Node, path: &str, key: &str) -> Answer {
+    let attempt = || request(&node.http, "DELETE", path, &[("Idempotency-Key", key)], b"");
+    eventually("an erasure", || attempt().filter(|answer| answer.status != 503))
+}
+
+fn get(node: &Node, path: &str) -> Answer {
+    eventually("an answer", || node.get(path).filter(|answer| answer.status != 503))
+}
+
+fn count(node: &Node, app: &str) -> u64 {
+    get(node, &format!("/v1/apps/{app}/summary")).body["count"].as_u64().unwrap_or(0)
+}
+
+/// Exit code and stderr of a command.
+fn run(node: &Node, line: &str) -> (i32, String) {
+    let ran = hourmark(&line.split(' ').chain(["--server", &node.http]).collect::<Vec<_>>());
+    (ran.status.code().unwrap(), String::from_utf8(ran.stderr).unwrap())
+}
+
+/// The command with this flag that a message advises.
+fn advised<'a>(told: &'a str, flag: &str) -> &'a str {
+    told.lines().filter(|line| line.contains(flag)).find_map(|line| line.strip_prefix("  hourmark ")).expect(told)
+}
+
+#[test]
+fn an_erasure_takes_what_came_before_it_once_and_no_node_shows_it_again() {
+    let cluster = three();
+    let nodes = &cluster.nodes;
+    nodes[0].post_surely("p", 1, &(event("shop", T, "1") + &event("shop", "2026-03-01T11:00:00Z", "1")));
+    cluster.wait_identical();
+    let tags: Vec<String> = nodes.iter().map(|node| get(node, HOUR).header("etag").unwrap().to_owned()).collect();
+    let path = "/v1/apps/shop?to=2026-03-01T11";
+    let erased = eventually("all confirm", || {
+        Some(delete(&nodes[1], path, "k").body).filter(|body| body["pending_nodes"] == json!([]))
+    });
+    assert_eq!([&erased["apps"], &erased["hours"], &erased["events"]], [1, 1, 1]);
+    for node in nodes {
+        assert_eq!(get(node, &format!("{HOUR}?consistency=local")).refusal(), (404, "no_events"));
+    }
+
+    nodes[2].post_surely("p", 2, &event("shop", T, "2"));
+    let again = delete(&nodes[2], path, "k").body;
+    assert_eq!((&again["repeated"], &again["events"]), (&json!(true), &json!(1)));
+    assert_eq!(delete(&nodes[2], "/v1/apps/shop?dry_run=true", "k").body["events"], 2, "another request");
+    cluster.wait_identical();
+    for (node, tag) in nodes.iter().zip(tags) {
+        let answer = get(node, HOUR);
+        assert_eq!((answer.body["sum_ms"].as_f64(), answer.header("etag") == Some(&tag)), (Some(2.0), false));
+    }
+    assert_eq!(run(&nodes[0], "verify").0, 0);
+    let digests = get(&nodes[0], "/v1/digest").body;
+    assert_eq!(
+        digests["partitions"].as_array().unwrap().iter().filter_map(|one| one["erased"].as_u64()).sum::<u64>(),
+        1
+    );
+}
+
+#[test]
+fn a_request_that_may_not_mean_what_it_says_erases_nothing() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.post_surely("p", 1, &event("shop", T, "1"));
+    for rest in [
+        "",
+        "?prefix=",
+        "?all=false",
+        "/shop?from=",
+        "/shop?dry_run",
+        "/shop?form=2027-01-01",
+        "/shop?to=2026-03-01T10:30:00Z",
+    ] {
+        assert_eq!(delete(node, &format!("/v1/apps{rest}"), "k").refusal(), (400, "bad_parameter"), "{rest}");
+    }
+    let form = request(
+        &node.http,
+        "POST",
+        "/v1/erase",
+        &[("Content-Type", "text/plain")],
+        br#"{"ranges":[{"app_id":"shop"}]}"#,
+    );
+    assert_eq!(form.unwrap().status, 415);
+    let lines = [
+        "erase shop",
+        "erase shop --dry-run --yes",
+        "erase sho* --yes",
+        "settings --retention 1d",
+        "settings --retention 60m -y",
+    ];
+    assert_eq!(lines.map(|line| run(node, line).0), [2, 0, 3, 2, 2]);
+    assert_eq!(count(node, "shop"), 1);
+}
+
+#[test]
+fn following_the_advice_of_send_gives_the_right_count() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("events.ndjson"));
+    let lines =
+        |second| [event("shop", T, "1"), event("shop", T, second), event("shop", "2026-03-01T12:00:00Z", "3")].concat();
+    let send = format!("send {}", file.display());
+    node.post_surely("p", 1, &event("shop", "2026-03-01T11:00:00Z", "9"));
+    std::fs::write(&file, lines("-2")).unwrap();
+    let (_, first) = run(node, &send);
+    let (_, second) = run(node, &send);
+    assert!(run(node, &format!("{send} --body-bytes 1")).1.contains("sent before"));
+    assert_eq!(count(node, "shop"), 3, "the file counts once");
+
+    std::fs::write(&file, lines("2")).unwrap();
+    for _ in 0..2 {
+        assert_eq!((run(node, advised(&first, "--lines")).0, count(node, "shop")), (0, 4));
+    }
+    let take_back = format!("{} --yes", advised(&first, "--file"));
+    assert_eq!((run(node, &take_back).0, count(node, "shop")), (0, 1), "the hour between stays");
+    assert_eq!((run(node, advised(&second, "--again")).0, count(node, "shop")), (0, 4));
+
+    node.post_surely("p", 2, &event("shop", T, "9"));
+    assert_eq!((run(node, &take_back).0, count(node, "shop")), (1, 5), "it would take another's event");
+    assert_eq!((run(node, &format!("{take_back} --force")).0, count(node, "shop")), (0, 1));
+}
+
+#[test]
+fn hours_expire_by_the_longest_prefix_and_stay_away() {
+    let mut cluster = single(&[]);
+    let (file, node) = (cluster.directory.path().join("events.ndjson"), &mut cluster.nodes[0]);
+    let both = [event("shop", T, "1"), event("audit", T, "1"), event("shop", T, "1")].concat();
+    node.post_surely("p", 1, &both);
+    assert_eq!(run(node, "settings --retention forever --prefix au").0, 0);
+    assert_eq!(run(node, "settings --retention 2d --yes").0, 0);
+    assert_eq!([count(node, "shop"), count(node, "audit")], [0, 1]);
+    node.signal("KILL");
+    node.start();
+    let settings = json!({"retention": "2d", "retention_by_prefix": {"au": "forever"}, "revision": 2});
+    assert_eq!(get(node, "/v1/settings").body, settings);
+    std::fs::write(&file, &both).unwrap();
+    for format in ["ndjson", "binary"] {
+        let (_, told) = run(node, &format!("send {} --again --format {format}", file.display()));
+        assert!(told.contains("line 1: expired") && told.contains("line 3: expired"), "{told}");
+    }
+    assert_eq!([count(node, "shop"), count(node, "audit")], [0, 3]);
+
+    let identity = [("Hourmark-Producer", "q"), ("Hourmark-Sequence", "1")];
+    let old = || {
+        eventually("an answer", || node.post(&identity, event("shop", T, "1")).filter(|answer| answer.status != 503))
+            .body
+    };
+    assert_eq!([&old()["errors"][0]["code"], &old()["errors"][0]["code"]], ["expired"; 2]);
+    let stale = json!({"retention": "1h", "retention_by_prefix": {}, "revision": 1}).to_string();
+    let refused = request(&node.http, "PUT", "/v1/settings", &[("Content-Type", "application/json")], stale.as_bytes());
+    assert_eq!(refused.unwrap().refusal(), (409, "settings_changed"));
+    assert_eq!(run(node, "settings --retention forever").0, 0);
+    assert_eq!(old()["rejected"], 1, "a retry is not told that a refused line counts");
+    node.post_surely("p", 2, &both);
+    assert_eq!(count(node, "shop"), 2);
+}
+
+#[test]
+fn nothing_of_a_customer_who_has_left_stays_in_any_file() {
+    let mut cluster = single(&["--write-out-interval", "1s"]);
+    let (directory, node) = (cluster.directory.path(), &mut cluster.nodes[0]);
+    let is_named =
+        |path: &Path| Command::new("grep").args(["-rqsF", "acme-shop"]).arg(path).status().unwrap().success();
+    node.post_surely("p", 1, &(event("acme-shop", T, "1") + &event("other", T, "1")));
+    let data =
+        std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir()).unwrap();
+    eventually("it is stored", || is_named(&data.join("rollups")).then_some(()));
+    let aside = data.join("rollups.aside-0000000000001-damaged");
+    std::fs::create_dir(&aside).unwrap();
+    std::fs::write(aside.join("db"), "acme-shop").unwrap();
+    assert_eq!(run(node, "erase acme-shop --yes").0, 0);
+    node.signal("KILL");
+    node.start();
+    eventually("the store is copied", || node.told().contains("replaced by its copy").then_some(()));
+    eventually("the log is scrubbed", || node.told().contains("removed data is gone").then_some(()));
+    eventually("no file has it", || (!is_named(&data)).then_some(()));
+    node.signal("KILL");
+    node.start();
+    assert_eq!([count(node, "acme-shop"), count(node, "other")], [0, 1]);
+}
