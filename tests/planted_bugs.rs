@@ -47,6 +47,10 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("takes-old-copies", "old-copy", "stays-up"),
     ("forgets-addresses", "all-moved", "serves-again"),
     ("ticks-go-on", "disk-hangs", "serves-again"),
+    ("erases-again", "erase-under-fire", "erased-exactly"),
+    ("caches-erased", "erase-under-fire", "erased-exactly"),
+    ("skips-erasure", "erase-under-fire", "erased-exactly"),
+    ("expired-returns", "erase-under-fire", "erased-exactly"),
 ];
 
 /// The invariant that a run violates, if any.

@@ -7,7 +7,7 @@ use super::fresh_reads::fresh_marked;
 use super::quantiles::quantiles_bounded;
 use super::violation::Violation;
 use crate::client::Client;
-use crate::oracle::{Key, Ledger, Markers};
+use crate::oracle::{ERASED_PREFIX, Key, Ledger, Markers};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// `may_miss`, for runs in which entries are quarantined.
 pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss: bool) -> Result<u64, Violation> {
     let mut found = BTreeMap::new();
-    for app in apps(client, host).await? {
+    for app in apps(client, host).await?.into_iter().filter(|app| !app.starts_with(ERASED_PREFIX)) {
         if !ledger.apps().contains(app.as_str()) {
             return Err(Violation::new("nothing-unsent", format!("{host} has events of {app}, which nobody sent")));
         }

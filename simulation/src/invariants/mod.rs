@@ -4,6 +4,7 @@
 mod bounded;
 mod conserved;
 mod counted_once;
+mod erased;
 mod exact;
 mod fresh_reads;
 mod leader_complete;
@@ -22,6 +23,7 @@ mod writes_go_on;
 pub use bounded::{bounded, settled_bounds};
 pub use conserved::conserved;
 pub use counted_once::counted_once;
+pub use erased::{check_erased, check_left};
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
@@ -40,6 +42,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("fresh-reads", "docs/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/guarantees.md, Reads; docs/architecture.md, The one invariant"),
     ("receipts-stable", "docs/guarantees.md, Exactly once"),
+    ("erased-exactly", "docs/erase.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),
     ("led-once", "Raft, section 5.2"),

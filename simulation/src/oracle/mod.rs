@@ -13,6 +13,9 @@ pub use markers::{Markers, Outcome};
 
 use std::collections::{BTreeMap, VecDeque};
 
+/// What the apps begin with that are erased. They are not in the ledger: their client knows what is left of them.
+pub const ERASED_PREFIX: &str = "erased-";
+
 /// An app and an hour (hours since the Unix epoch).
 pub type Key = (String, u64);
 

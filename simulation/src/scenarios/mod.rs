@@ -150,6 +150,11 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "most events are days late, across many hours, while leaders change",
         plan: time::late_flood,
     },
+    Scenario {
+        name: "erase-under-fire",
+        about: "apps are erased and hours expire while leaders are killed and cut off, and all nodes lose power",
+        plan: time::erase_under_fire,
+    },
     Scenario { name: "day-border", about: "an hour and a day end while nodes are killed", plan: time::day_border },
     Scenario {
         name: "created-together",

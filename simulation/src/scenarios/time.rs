@@ -31,6 +31,16 @@ pub(super) fn day_border(seed: u64) -> Plan {
         .at(32_000, Fault::PowerCut { who: leader(&mut random), down_ms: 4000 })
 }
 
+pub(super) fn erase_under_fire(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("erase-under-fire", seed, 50_000);
+    plan.began_ms = BEGAN_MS + 3_600_000 - 30_000;
+    plan.load = Load { erases: true, producers: 1, careless: 0, ..Load::default() };
+    plan.at(random.random_range(5000..9000), Fault::Kill { who: leader(&mut random), down_ms: 3000 })
+        .at(random.random_range(15_000..19_000), Fault::Split { who: leader(&mut random), ms: 8000 })
+        .at(random.random_range(35_000..39_000), Fault::PowerCutAll { down_ms: 1000 })
+}
+
 pub(super) fn quiet_hours(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("quiet-hours", seed, 5_400_000);

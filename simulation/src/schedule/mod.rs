@@ -57,6 +57,9 @@ pub struct Load {
     pub readers: u64,
     /// Clients that send garbage, close connections in the middle of a request, or ask invalid questions.
     pub rude: u64,
+    /// Whether one more client erases apps of its own and changes their retention, unless entries are poisoned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub erases: bool,
     /// Longest pause of a client between two requests, in ms; the shortest is a twentieth of it.
     pub pause_ms: u64,
     /// Limit for the events of a request.
@@ -236,6 +239,7 @@ impl Default for Load {
             careless: 1,
             readers: 1,
             rude: 0,
+            erases: false,
             pause_ms: 200,
             events_max: 40,
             apps: 12,

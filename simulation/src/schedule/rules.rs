@@ -20,6 +20,10 @@ impl Plan {
             (self.load.apps >= 1 && self.load.events_max >= 1, "apps and events_max must be at least 1"),
             (self.load.apps <= 1000 && self.load.events_max <= 4000, "apps may be 1000, events_max 4000"),
             ((20..=DAY_MS).contains(&self.load.pause_ms), "pause_ms must be 20 to 86400000"),
+            (
+                !self.load.erases || self.began_ms >= MONTH_MS + 15 * DAY_MS,
+                "erases needs a beginning from 2026-11-16 on",
+            ),
             (self.load.late_ms <= 20 * DAY_MS, "late_ms may be 20 days"),
             (
                 self.began_ms.checked_sub(self.load.late_ms).is_some_and(|first_ms| first_ms >= MONTH_MS),

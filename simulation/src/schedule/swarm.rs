@@ -63,6 +63,9 @@ const KINDS: [Kind; 24] = [
     Kind::PoisonEntry,
 ];
 
+/// Share of plans with a client that erases. The others keep logs that are never scrubbed.
+const ERASURES: f64 = 0.6;
+
 /// Limit for kinds in one plan.
 const KINDS_MAX: usize = 6;
 
@@ -148,6 +151,7 @@ pub fn plan(seed: u64) -> Plan {
         let fault = Fault::MoveAll { down_ms: pick(&mut random, &[100, 2000]) };
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault });
     }
+    plan.load.erases = random.random_bool(ERASURES);
     plan.sorted()
 }
 
@@ -164,6 +168,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         careless: random.random_range(0..=1),
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),
+        erases: false,
         pause_ms,
         events_max: pick(random, &[1, 10, 40, 200]),
         apps: pick(random, &[1, 3, 8]),

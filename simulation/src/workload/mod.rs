@@ -2,6 +2,7 @@
 
 mod actor;
 mod careless;
+mod eraser;
 mod judge;
 mod operator;
 mod producer;
@@ -39,6 +40,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     let judge = judge::run(actor("judge"));
     if shared.plan.has_operator() {
         running.push(Box::pin(operator::run(actor("operator"))));
+    }
+    if load.erases && !shared.may_miss {
+        running.push(Box::pin(eraser::run(actor("eraser"))));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();
