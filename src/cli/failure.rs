@@ -73,6 +73,9 @@ impl From<client::Error> for Failure {
                 (404, "unknown_app" | "no_events" | "unknown_node") => {
                     Failure::new(Exit::NotFound, refusal.detail.clone())
                 }
+                (404, "not_found") => {
+                    Failure::new(Exit::Failed, format!("{error}\nIs that node older than this program?"))
+                }
                 (400, _) => Failure::new(Exit::Usage, refusal.detail.clone()),
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },

@@ -97,6 +97,7 @@ fn a_request_that_may_not_mean_what_it_says_erases_nothing() {
         "settings --retention 60m -y",
     ];
     assert_eq!(lines.map(|line| run(node, line).0), [2, 0, 3, 2, 2]);
+    assert_eq!(run(node, "erase --prefix sh -n").1, "  shop\nwould erase 1 event in 1 hour of 1 app\n");
     assert_eq!(count(node, "shop"), 1);
 }
 
@@ -118,6 +119,8 @@ fn following_the_advice_of_send_gives_the_right_count() {
     for _ in 0..2 {
         assert_eq!((run(node, advised(&first, "--lines")).0, count(node, "shop")), (0, 4));
     }
+    assert!(run(node, &send).1.contains("sent before"), "the mended file is known, too");
+    assert_eq!((run(node, &format!("{send} --lines 99")).0, count(node, "shop")), (2, 4));
     let take_back = format!("{} --yes", advised(&first, "--file"));
     assert_eq!((run(node, &take_back).0, count(node, "shop")), (0, 1), "the hour between stays");
     assert_eq!((run(node, advised(&second, "--again")).0, count(node, "shop")), (0, 4));

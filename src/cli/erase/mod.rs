@@ -13,6 +13,9 @@ use hourmark::admin::{AppRange, EraseAnswer, EraseRequest};
 use hourmark::client::{Client, Method, encode, join_tokens};
 use std::path::PathBuf;
 
+/// Apps that are listed before the question.
+const NAMED_MAX: usize = 20;
+
 /// Erase apps, or some of their hours, for good
 ///
 /// Shows what would go, and asks. All events that were acked before go, on every replica; events that are sent afterwards count as
@@ -72,6 +75,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
             return Err(Failure::new(Exit::Failed, not_the_files(events, found.events)));
         }
+        arguments.name_apps(&client).await?;
         if confirmation.dry_run || found.events == 0 {
             return arguments.show(&EraseAnswer { dry_run: confirmation.dry_run, ..found });
         }
@@ -86,8 +90,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 
 fn not_the_files(file: u64, found: u64) -> String {
     format!(
-        "nothing was erased: the file has {file} events, but its hours have {found}. It was counted twice or in part, or others have \
-         sent events for the same apps and hours, which cannot be told from its own. --force erases all of them"
+        "nothing was erased: the file has {file} events, but its hours have {found}. Some lines were rejected, it was counted twice, \
+         or others have sent events for the same apps and hours, which cannot be told from its own. --force erases all {found}"
     )
 }
 
@@ -108,6 +112,18 @@ impl Arguments {
         let given: String =
             given.filter_map(|(name, value)| Some(format!("&{name}={}", encode(value.as_ref()?)))).collect();
         Ok((vec![Request::Apps(format!("all={}{given}", self.all))], None))
+    }
+
+    /// Says which apps go whole, because a prefix may fit more than was meant.
+    async fn name_apps(&self, client: &Client) -> Outcome {
+        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() {
+            return Ok(());
+        }
+        let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
+        let page: serde_json::Value = client.ask(&path, self.confirmation.timeout).await?;
+        let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
+        names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
+        Ok(())
     }
 
     fn show(&self, answer: &EraseAnswer) -> Outcome {

@@ -32,9 +32,8 @@ impl Run<'_> {
         let send = format!("{pipe}hourmark send {file}{}", self.servers);
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
-            advice.push(format!(
-                "These events were sent before, and are not counted twice. If all of them were erased since:\n  {send} --again"
-            ));
+            advice.push("These events were sent before, and are not counted twice.".to_owned());
+            advice.extend((!self.is_partial).then(|| format!("If all of them were erased since:\n  {send} --again")));
         }
         if accepted + duplicate > 0 && !self.is_partial {
             advice
@@ -49,7 +48,7 @@ impl Run<'_> {
                 Some(format!("Once the cause is mended:\n  {send} --again"))
             }
             Some(lines) => Some(format!(
-                "{warning} Mend the rejected lines where they stand, then:\n  {send} --lines {lines}{again}"
+                "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
             )),
             None => {
                 Some(format!("{warning} Take the import back first, mend the rejected lines, then:\n  {send} --again"))

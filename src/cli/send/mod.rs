@@ -34,7 +34,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark::client::{Client, Error, Events, LineError, Receipt};
 use hourmark::config::{format_bytes, parse_bytes};
 use hourmark::domain::ProducerId;
-use ledger::Ledger;
+use ledger::{Ledger, Totals};
 use lines::Lines;
 use report::Report;
 use std::cell::Cell;
@@ -44,6 +44,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Send events from a file or stdin
 ///
@@ -143,7 +144,12 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let source = Source::open(path).map_err(|error| Failure::new(Exit::Usage, format!("opening {name}: {error}")))?;
     let mut report = Report::new(source.length, arguments.rejects.as_deref())?;
     let file = path.filter(|_| source.length.is_some());
-    let of_content = arguments.producer_of(file).map_err(|error| Failure::io(format!("reading {name}"), &error))?;
+    let of_content = file.filter(|_| arguments.producer.is_none()).map(producer_of).transpose();
+    let whole = of_content.map_err(|error| Failure::io(format!("reading {name}"), &error))?;
+    let of_content = whole.clone().filter(|_| !arguments.again).map(|whole| match &arguments.lines {
+        Some(lines) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
+        None => whole,
+    });
     let is_of_content = of_content.is_some();
     let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
     let producer = named.or(of_content).unwrap_or_else(|| format!("send-{:032x}", SystemEntropy.next_u128()));
@@ -168,6 +174,14 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         }
         return Err(failure);
     }
+    if arguments.lines.is_some() && ledger.totals == Totals::default() {
+        return Err(Failure::new(Exit::Usage, format!("{name} has none of the lines that --lines names")));
+    }
+    if let Some(producer) = whole.filter(|whole| *whole != sender.producer && ledger.totals.accepted > 0) {
+        // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
+        // A refusal means that it is used already.
+        let _ = Sender { producer, ..sender }.request(0, Bytes::new()).await;
+    }
     let (servers, is_partial) = (arguments.connection.flags(), arguments.lines.is_some() || arguments.resume_at > 0);
     let run = advice::Run { file, servers, is_partial, totals: &ledger.totals, refused: refused.as_ref() };
     run.advice().into_iter().for_each(tell);
@@ -178,14 +192,9 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 const SENT_BEFORE: &str =
     "\nThis file was sent before, at least in part, and is not counted twice. To count it anew: --again";
 
-impl Arguments {
-    /// The producer by which the cluster recognises a file that this user sends again.
-    fn producer_of(&self, file: Option<&Path>) -> io::Result<Option<String>> {
-        let Some(file) = file.filter(|_| !self.again && self.producer.is_none()) else { return Ok(None) };
-        let more =
-            format!("\0{}\0{}", std::env::var("USER").unwrap_or_default(), self.lines.clone().unwrap_or_default());
-        Ok(Some(format!("file-{:032x}", source::fingerprint(file, &more)?)))
-    }
+/// The producer by which the cluster recognises a file that this user sends again.
+fn producer_of(file: &Path) -> io::Result<String> {
+    Ok(format!("file-{:032x}", source::fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
 }
 
 /// Sends one body and waits for its receipt.
