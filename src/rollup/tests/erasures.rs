@@ -160,7 +160,10 @@ async fn quarantined_entries_lose_the_erased_events_and_keep_the_others() {
     let poisoned = world.push_events((0..9000).map(|value| (u8::from(value == 7), 1, value * 977)).collect());
     world.checkpoint(&[poisoned.0].into());
     world.settle().await;
-    world.command(&Command::Erase(named("app 0", 0, 9)), Vec::new());
+    let erasure = world.push_command(Command::Erase(named("app 0", 0, 9)));
+    world.checkpoint(&BTreeSet::new());
+    let outcome = world.replicas[1].state.outcome(erasure).unwrap();
+    assert_eq!((outcome.hours, outcome.events), (0, 8999));
     for _ in 0..2 {
         let state = &world.replicas[1].state;
         let entry = EventsEntry::decode(&state.reader().quarantined(Offset(0), 9).unwrap()[0].payload).unwrap();
