@@ -154,8 +154,19 @@ fn a_batch_is_answered_for_as_its_lines_are() {
         (ran.status.code(), String::from_utf8(ran.stderr).unwrap())
     };
     let (code, told) = send("ndjson", "2996,0,4,");
-    let numbers: Vec<_> = told.lines().map(|line| line.split(": ").next().unwrap()).collect();
+    let (rejected, advice) = told.split_at(told.find("To take this import back").unwrap());
+    assert!(advice.ends_with(" --lines 8,1501,2001-2002\n"), "{advice}");
+    let numbers: Vec<_> = rejected.lines().map(|line| line.split(": ").next().unwrap()).collect();
     assert_eq!((code, numbers), (Some(1), vec!["line 8", "line 1501", "line 2001", "line 2002"]));
     assert_eq!(send("binary", "2996,0,4,"), (code, told.clone()));
-    assert_eq!(send("binary", "0,2996,4,"), (code, told), "sent again, counted once");
+    let sent_before = format!(
+        "These events were sent before, and are not counted twice.\nIf all of them were erased since:\n  \
+         hourmark send {path} --server http://{} --again\n",
+        cluster.nodes[0].http
+    );
+    assert_eq!(
+        send("binary", "0,2996,4,"),
+        (code, [rejected, &sent_before, advice].concat()),
+        "sent again, counted once"
+    );
 }
