@@ -256,7 +256,7 @@ async fn rejected_lines_carry_the_files_line_numbers_in_order() {
         assert_eq!(fake.take_events(), 495);
 
         let ran = hourmark(&[&common[..], &["--rejects", &rejects]].concat(), b"").await;
-        assert_eq!((ran.code, ran.stderr.as_str()), (1, ""));
+        assert_eq!((ran.code, ran.stderr), (1, format!("To take this import back{advice}")));
         let written: Vec<serde_json::Value> = std::fs::read_to_string(&rejects)
             .unwrap()
             .lines()

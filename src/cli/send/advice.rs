@@ -45,7 +45,7 @@ impl Run<'_> {
         advice.extend(match self.refused {
             _ if rejected == 0 => None,
             _ if accepted + duplicate == 0 && !self.is_partial => {
-                Some(format!("Once the cause is mended:\n  {send} --again"))
+                self.file.map(|_| format!("Once the cause is mended:\n  {send} --again"))
             }
             Some(lines) => Some(format!(
                 "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
