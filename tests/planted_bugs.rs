@@ -11,7 +11,7 @@ use std::thread;
 const SEEDS: u64 = 200;
 
 /// Seeds that find a rare bug, and are tried first to save minutes.
-const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 67), ("hands-over-blindly", 10), ("answers-again", 6)];
+const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 9), ("hands-over-blindly", 24), ("answers-again", 42)];
 
 /// A bug, the scenario in which it shows soonest, and the invariant that must find it.
 const BUGS: &[(&str, &str, &str)] = &[
@@ -44,7 +44,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("never-purges", "follower-away", "bounded"),
     ("waits-for-silent", "leader-lost", "writes-go-on"),
     ("hands-over-blindly", "lost-while-balancing", "writes-go-on"),
-    ("takes-old-copies", "old-copy", "stays-up"),
+    ("takes-old-copies", "old-copy", "led-once"),
     ("forgets-addresses", "all-moved", "serves-again"),
     ("ticks-go-on", "disk-hangs", "serves-again"),
     ("erases-again", "erase-under-fire", "erased-exactly"),
