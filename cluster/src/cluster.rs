@@ -257,7 +257,7 @@ impl Cluster {
             wait_for_successor(replica, deadline).await;
         }
         self.node.end_tasks();
-        if let Err(error) = self.node.lives.write(self.node.environment(), true).await {
+        if let Err(error) = self.node.incarnations.write(self.node.environment(), true).await {
             tracing::warn!(%error, "what was seen of other nodes was not written");
         }
         for replica in replicas {

@@ -4,7 +4,7 @@ use crate::config::{Build, Config};
 use crate::environment::{Environment, lock, read_lock, write_lock};
 use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId};
 use crate::membership::command::{NodeAddress, Standing};
-use crate::membership::lives::Lives;
+use crate::membership::incarnations::Incarnations;
 use crate::membership::machine::Machine;
 use crate::membership::state::State;
 use crate::partition::{Donors, Leaderships, Replica};
@@ -38,7 +38,7 @@ pub struct Node {
     pub(crate) leaderships: Leaderships,
     pub(crate) reports: Reports,
     /// The processes that run as the other nodes.
-    pub(crate) lives: Arc<Lives>,
+    pub(crate) incarnations: Arc<Incarnations>,
     host: Arc<dyn Host>,
     pub(crate) donors: Donors,
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
@@ -60,7 +60,7 @@ impl Node {
         context: GroupContext,
         machine: Arc<Machine>,
         host: Arc<dyn Host>,
-        lives: Arc<Lives>,
+        incarnations: Arc<Incarnations>,
     ) -> Node {
         Node {
             cluster,
@@ -69,7 +69,7 @@ impl Node {
             machine,
             leaderships: Leaderships::default(),
             reports: Reports::default(),
-            lives,
+            incarnations,
             host,
             donors: Donors::default(),
             replicas: RwLock::default(),

@@ -1,7 +1,7 @@
 //! Before a restarted node talks to the others as a member, it asks them whether it may: whether its directory is the newest that they
 //! have seen, and no other process runs as this node.
 //!
-//! It asks as a stranger, and nobody notes its life. So a wrong copy can be started any number of times, and neither harms the right
+//! It asks as a stranger, and nobody notes its incarnation. So a wrong copy can be started any number of times, and neither harms the right
 //! directory nor comes nearer to being taken for it.
 
 use crate::error::Error;
@@ -11,7 +11,7 @@ use crate::membership::join::{self, Answer, Ask};
 use crate::node::Node;
 use crate::raft::have_diverged;
 use crate::requests::RequestHandler;
-use crate::transport::Life;
+use crate::transport::Incarnation;
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,18 +42,24 @@ struct Answers {
     committed: BTreeMap<NodeId, Vec<(GroupId, LogPosition)>>,
 }
 
-/// Returns once this node may begin `life`. An error if another node refuses it.
+/// Returns once this node may begin `incarnation`. An error if another node refuses it.
 ///
 /// A copied directory waits for all members. A majority would not do: the one node that knows better may be the one that is missing.
 /// Any other waits for them as long as `wait_for_all` says, and asks at least once.
-pub async fn ask_others(node: &Node, requests: &RequestHandler, life: Life, is_copy: bool) -> Result<(), Error> {
+pub async fn ask_others(
+    node: &Node,
+    requests: &RequestHandler,
+    incarnation: Incarnation,
+    is_copy: bool,
+) -> Result<(), Error> {
     let (config, begun) = (node.config(), Instant::now());
     let (wait_min, wait_max) = match (config.is_restored, is_copy) {
         (true, _) => (Duration::ZERO, RESTORED_WAITS),
         (false, true) => (COPY_LISTENS, Duration::MAX),
         (false, false) => (Duration::ZERO, config.wait_for_all),
     };
-    let question = Ask::Rejoin { cluster: node.cluster, id: node.id(), address: node.address.cluster.clone(), life };
+    let question =
+        Ask::Rejoin { cluster: node.cluster, id: node.id(), address: node.address.cluster.clone(), incarnation };
     let mut answers = Answers { addresses: config.join.iter().cloned().collect(), ..Answers::default() };
     answers.settled.insert(node.id());
     let mut last_logged = None;
@@ -139,7 +145,7 @@ impl Answers {
                     requests.note_refusal(node.id(), other.node, why).map_err(Error::Stale)?;
                     is_refused = true;
                 }
-                // Among them nodes of a version that knows no lives, which cannot vouch for a copy.
+                // Among them nodes of a version that knows no incarnations, which cannot vouch for a copy.
                 _ => {}
             }
         }

@@ -5,15 +5,17 @@ use crate::envelope;
 use crate::environment::lock;
 use crate::ids::{GroupId, NodeId};
 use crate::log::Log;
+use crate::membership::incarnations::{Incarnations, SILENCE_MAX};
 use crate::membership::join::{Answer, Ask};
-use crate::membership::lives::{Lives, SILENCE_MAX};
 use crate::membership::machine::{self, Machine};
 use crate::message;
 use crate::node::{Node, Obstacle};
 use crate::partition::Donors;
 use crate::status::Report;
 use crate::steward;
-use crate::transport::{Directory, Handler, Lane, Life, LifeRefusal, LifeWatch, Peer, Reply, Request};
+use crate::transport::{
+    Directory, Handler, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Reply, Request,
+};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
@@ -30,11 +32,11 @@ pub struct RequestHandler {
     node: OnceLock<Weak<Node>>,
     machine: OnceLock<Weak<Machine>>,
     /// Until it has begun, this node talks to strangers only.
-    life: OnceLock<Life>,
+    incarnation: OnceLock<Incarnation>,
     /// The nodes that wanted a connection before that.
     callers: Mutex<BTreeSet<NodeId>>,
     log: Log,
-    lives: Arc<Lives>,
+    incarnations: Arc<Incarnations>,
     /// Since when other nodes have said that this one also runs elsewhere, and when last.
     refused_as_duplicate: Mutex<Option<(Instant, Instant)>>,
 }
@@ -45,29 +47,29 @@ const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
 const _: () = assert!(DUPLICATE_TIMEOUT.as_millis() > 2 * SILENCE_MAX.as_millis());
 
 impl RequestHandler {
-    /// `log`: this node's; `lives`: those of the others.
-    pub fn new(log: Log, lives: Arc<Lives>) -> RequestHandler {
-        let (node, machine, life, callers, refused_as_duplicate) = Default::default();
-        RequestHandler { node, machine, life, callers, log, lives, refused_as_duplicate }
+    /// `log`: this node's; `incarnations`: those of the others.
+    pub fn new(log: Log, incarnations: Arc<Incarnations>) -> RequestHandler {
+        let (node, machine, incarnation, callers, refused_as_duplicate) = Default::default();
+        RequestHandler { node, machine, incarnation, callers, log, incarnations, refused_as_duplicate }
     }
 
     /// From now on the node talks to others as a member.
-    pub fn set_life(&self, life: Life) {
-        assert!(self.life.set(life).is_ok(), "a process has one life");
+    pub fn set_incarnation(&self, incarnation: Incarnation) {
+        assert!(self.incarnation.set(incarnation).is_ok(), "a process has one incarnation");
     }
 
-    /// The nodes that wanted a connection before this one's life began.
+    /// The nodes that wanted a connection before this one's incarnation began.
     pub fn callers(&self) -> BTreeSet<NodeId> {
         lock(&self.callers).clone()
     }
 
     /// Records a refusal. The error says why this process must stop: its data is stale, or it was refused as a duplicate for too long.
-    pub fn note_refusal(&self, own: NodeId, by: NodeId, why: LifeRefusal) -> Result<(), String> {
+    pub fn note_refusal(&self, own: NodeId, by: NodeId, why: IncarnationRefusal) -> Result<(), String> {
         let now = Instant::now();
         let mut refused_as_duplicate = lock(&self.refused_as_duplicate);
         let (since, _) = refused_as_duplicate.filter(|(_, last)| now < *last + DUPLICATE_TIMEOUT).unwrap_or((now, now));
         *refused_as_duplicate = Some((since, now));
-        if why == LifeRefusal::AlsoRuns && now < since + DUPLICATE_TIMEOUT {
+        if why == IncarnationRefusal::AlsoRuns && now < since + DUPLICATE_TIMEOUT {
             return Ok(());
         }
         Err(format!(
@@ -95,29 +97,29 @@ impl Handler for RequestHandler {
     }
 
     fn may_connect(&self, node: NodeId) -> bool {
-        let has_begun = self.life.get().is_some();
+        let has_begun = self.incarnation.get().is_some();
         if !has_begun {
             lock(&self.callers).insert(node);
         }
         has_begun
     }
 
-    fn life(&self) -> Option<Life> {
-        self.life.get().map(|life| Life { log: self.log.synced(), ..life.clone() })
+    fn incarnation(&self) -> Option<Incarnation> {
+        self.incarnation.get().map(|incarnation| Incarnation { log: self.log.synced(), ..incarnation.clone() })
     }
 
-    fn admit_life(
+    fn admit_incarnation(
         &self,
         node: NodeId,
-        life: Life,
+        incarnation: Incarnation,
         silent_for: Option<Duration>,
         lane: Option<Lane>,
-    ) -> Result<Option<LifeWatch>, LifeRefusal> {
+    ) -> Result<Option<IncarnationWatch>, IncarnationRefusal> {
         // Reports come on the control lane.
-        self.lives.admit_life(node, life, silent_for, lane == Some(Lane::Control)).map(Some)
+        self.incarnations.admit(node, incarnation, silent_for, lane == Some(Lane::Control)).map(Some)
     }
 
-    fn on_refused(&self, by: NodeId, why: LifeRefusal) {
+    fn on_refused(&self, by: NodeId, why: IncarnationRefusal) {
         let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
         if let Err(reason) = self.note_refusal(node.id(), by, why) {
             node.environment().tasks.fail(reason);
@@ -153,9 +155,9 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
         }
         (message::REPORT, Peer::Node(from)) => {
             if let Ok((report, log, address, build)) = steward::decode_report(&request.header) {
-                node.lives.note_log(from, log);
+                node.incarnations.note_log(from, log);
                 node.reports.note_build(from, build);
-                // This address can be trusted: the sender's life was checked in the handshake, unlike that of an `Ask::Announce`.
+                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of an `Ask::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
                 }
@@ -203,11 +205,11 @@ async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
             let reached = node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id));
             return envelope::answer(reply, &Answer::Nodes(reached.collect()));
         }
-        Ask::Rejoin { cluster, id, address, life } if *cluster == node.cluster && *id != node.id() => {
-            return envelope::answer(reply, &answer_rejoin(&node, *id, address, life));
+        Ask::Rejoin { cluster, id, address, incarnation } if *cluster == node.cluster && *id != node.id() => {
+            return envelope::answer(reply, &answer_rejoin(&node, *id, address, incarnation));
         }
         // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
-        Ask::Announce { id, .. } if *id == node.id() || node.lives.is_connected(*id) => {
+        Ask::Announce { id, .. } if *id == node.id() || node.incarnations.is_connected(*id) => {
             return envelope::answer(reply, &Answer::NotNow);
         }
         Ask::Announce { cluster, id, node: moved } if *cluster == node.cluster => {
@@ -233,10 +235,10 @@ async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
     envelope::answer(reply, &answer);
 }
 
-/// Says whether a node that starts may begin a life.
-fn answer_rejoin(node: &Node, id: NodeId, address: &str, life: &Life) -> Answer {
+/// Says whether a node that starts may begin an incarnation.
+fn answer_rejoin(node: &Node, id: NodeId, address: &str, incarnation: &Incarnation) -> Answer {
     let silent_for = node.transport().last_heard(id).map(|last| last.elapsed());
-    if let Err(why) = node.lives.check(id, life, silent_for) {
+    if let Err(why) = node.incarnations.check(id, incarnation, silent_for) {
         return Answer::MayNotRejoin(why);
     }
     node.machine.note_address(id, address);

@@ -13,9 +13,9 @@ use crate::membership::directory;
 use crate::membership::enter::{self, Entrance};
 use crate::membership::founding::NewNode;
 use crate::membership::identity::{self, Identity};
+use crate::membership::incarnation::NextIncarnation;
+use crate::membership::incarnations::Incarnations;
 use crate::membership::join::{self, Answer, Ask};
-use crate::membership::life::NextLife;
-use crate::membership::lives::Lives;
 use crate::membership::machine::Machine;
 use crate::node::Node;
 use crate::partition::{self, Replica};
@@ -37,8 +37,8 @@ const SAME_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between log lines of a node that waits.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Time between writes of the file `lives`. A copy of another node that is stale by less than this may go unnoticed.
-const LIVES_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between writes of the file `incarnations`. A copy of another node that is stale by less than this may go unnoticed.
+const INCARNATIONS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Wait before a file is written again for which there was no room.
 const DISK_RETRY: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ struct Presence {
     identity: transport::Identity,
     address: NodeAddress,
     /// What it knows of the others.
-    lives: Lives,
+    incarnations: Incarnations,
 }
 
 impl OwnNode {
@@ -83,17 +83,17 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let own = identify(&environment, &config, found.identity, &address, &listener, &*host).await?;
     // The metadata group says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata);
-    let lives = Lives::read(&environment).await.map_err(disk("reading the file `lives`"))?;
+    let incarnations = Incarnations::read(&environment).await.map_err(disk("reading the file `incarnations`"))?;
     if config.is_restored {
         tracing::warn!("--restored: this directory is taken for the newest; leave the flag out from the next start on");
-        lives.forget();
+        incarnations.forget();
     }
     let identity = transport::Identity { cluster: own.cluster, node: own.node };
-    let presence = Presence { identity, address, lives };
+    let presence = Presence { identity, address, incarnations };
     let (node, requests) =
         assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
-    unless_stopped(&node, begin_life(&node, &requests)).await?;
-    node.spawn("lives", remember_lives(node.clone()));
+    unless_stopped(&node, begin_incarnation(&node, &requests)).await?;
+    node.spawn("incarnations", remember_incarnations(node.clone()));
     node.spawn("find others", announce::find_others(node.clone()));
     let opened = unless_stopped(&node, open_metadata(&node, &own)).await;
     opened?;
@@ -116,17 +116,19 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
 }
 
 /// Lets the others refuse this node as stale or as a duplicate, and then notes its start. No Raft group may open before.
-async fn begin_life(node: &Node, requests: &RequestHandler) -> Result<(), Error> {
+async fn begin_incarnation(node: &Node, requests: &RequestHandler) -> Result<(), Error> {
     let environment = node.environment();
-    let next = NextLife::draw(environment, node.context.log.synced()).await.map_err(disk("reading the file `life`"))?;
-    rejoin::ask_others(node, requests, next.life.clone(), next.is_copy || node.lives.is_copy()).await?;
-    let life = next.begin(environment).await.map_err(disk("writing the file `life`"))?;
+    let next = NextIncarnation::draw(environment, node.context.log.synced())
+        .await
+        .map_err(disk("reading the file `incarnation`"))?;
+    rejoin::ask_others(node, requests, next.incarnation.clone(), next.is_copy || node.incarnations.is_copy()).await?;
+    let incarnation = next.begin(environment).await.map_err(disk("writing the file `incarnation`"))?;
     // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
-    match node.lives.write(environment, true).await {
+    match node.incarnations.write(environment, true).await {
         Err(error) if is_exhausted(&error) => {}
-        written => written.map_err(disk("writing the file `lives`"))?,
+        written => written.map_err(disk("writing the file `incarnations`"))?,
     }
-    requests.set_life(life);
+    requests.set_incarnation(incarnation);
     Ok(())
 }
 
@@ -278,7 +280,7 @@ async fn assemble(
     presence: Presence,
     has_taken_part: bool,
 ) -> Result<(Arc<Node>, Arc<RequestHandler>), Error> {
-    let Presence { identity, address, lives } = presence;
+    let Presence { identity, address, incarnations } = presence;
     let log = crate::log::Log::open(environment, config.log.clone()).await?;
     let machine = Arc::new(machine);
     let metadata = log.group(GroupId::METADATA);
@@ -292,8 +294,8 @@ async fn assemble(
     if partition::has_lost_store(&metadata, &*machine) {
         return Err(Error::MetadataLost);
     }
-    let lives = Arc::new(lives);
-    let requests = Arc::new(RequestHandler::new(log.clone(), lives.clone()));
+    let incarnations = Arc::new(incarnations);
+    let requests = Arc::new(RequestHandler::new(log.clone(), incarnations.clone()));
     requests.set_machine(&machine);
     let transport =
         Transport::start(environment, identity, listener, requests.clone(), requests.clone(), Limits::default());
@@ -305,7 +307,7 @@ async fn assemble(
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
     };
-    let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, lives));
+    let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, incarnations));
     requests.set_node(&node);
     Ok((node, requests))
 }
@@ -350,13 +352,13 @@ async fn create_cluster(node: &Arc<Node>) -> Result<(), Error> {
     }
 }
 
-/// Writes down which lives of other nodes were seen, and how far they were.
-async fn remember_lives(node: Arc<Node>) {
+/// Writes down which incarnations of other nodes were seen, and how far they were.
+async fn remember_incarnations(node: Arc<Node>) {
     loop {
-        sleep(LIVES_INTERVAL).await;
-        match node.lives.write(node.environment(), false).await {
+        sleep(INCARNATIONS_INTERVAL).await;
+        match node.incarnations.write(node.environment(), false).await {
             Err(error) if !is_exhausted(&error) => {
-                return node.environment().tasks.fail(format!("writing the file `lives`: {error}"));
+                return node.environment().tasks.fail(format!("writing the file `incarnations`: {error}"));
             }
             _ => {}
         }

@@ -10,7 +10,7 @@ use crate::envelope;
 use crate::environment::Environment;
 use crate::ids::{ClusterId, GroupId, LogPosition, NodeId};
 use crate::message;
-use crate::transport::{CallError, Identity, Life, LifeRefusal, Request, call_stranger};
+use crate::transport::{CallError, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,8 +22,8 @@ pub enum Ask {
     Enter { entry: u128, node: NodeAddress },
     /// A member says where it is now.
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
-    /// A member that starts, and listens at `address`, asks whether it may begin this life.
-    Rejoin { cluster: ClusterId, id: NodeId, address: String, life: Life },
+    /// A member that starts, and listens at `address`, asks whether it may begin this incarnation.
+    Rejoin { cluster: ClusterId, id: NodeId, address: String, incarnation: Incarnation },
     /// A member that has moved asks where the others are.
     Nodes { cluster: ClusterId },
 }
@@ -41,10 +41,10 @@ pub enum Answer {
     Refused,
     /// The node that answers belongs to no cluster either.
     New(NewNode),
-    /// Nothing is known against that life. With all nodes and where they were last heard of, and what the member has committed.
+    /// Nothing is known against that incarnation. With all nodes and where they were last heard of, and what the member has committed.
     MayRejoin { nodes: Vec<(NodeId, Standing, String)>, committed: Vec<(GroupId, LogPosition)> },
-    /// That life would be refused.
-    MayNotRejoin(LifeRefusal),
+    /// That incarnation would be refused.
+    MayNotRejoin(IncarnationRefusal),
     /// The nodes that the member reaches, and where.
     Nodes(Vec<(NodeId, Standing, String)>),
     /// The cluster has this feature level, which is above that of the node.

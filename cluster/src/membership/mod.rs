@@ -4,7 +4,7 @@
 //! - [`command`]: what can be proposed; [`state`]: what follows from it, pure.
 //! - [`machine`]: the state on this node, in memory and in a small file.
 //! - [`identity`]: which node of which cluster this directory belongs to; [`directory`]: whether all of it does.
-//! - [`life`]: which start of the node this is; [`lives`]: the newest one of each other node.
+//! - [`incarnation`]: which start of the node this is; [`incarnations`]: the newest one of each other node.
 //! - [`founding`]: how nodes that are all new agree which one creates the cluster, pure.
 //! - [`addresses`]: where nodes say that they are.
 //! - [`join`]: what a node asks a member to enter; [`answering`]: what a new node answers; [`enter`]: how it gets its cluster.
@@ -22,9 +22,9 @@ pub mod enter;
 pub mod file;
 pub mod founding;
 pub mod identity;
+pub mod incarnation;
+pub mod incarnations;
 pub mod join;
-pub mod life;
-pub mod lives;
 pub mod machine;
 pub mod placement;
 pub mod readiness;

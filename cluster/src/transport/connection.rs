@@ -11,9 +11,9 @@
 
 use super::calls::{CallLimits, Calls};
 use super::frame::{FailureReason, Frame, FrameError, FrameType, Payload, bytes_of};
-use super::handshake::{Hello, LifeFrame, Welcome, greet, tell_life};
+use super::handshake::{Hello, IncarnationFrame, Welcome, greet, tell_incarnation};
 use super::heard::Heard;
-use super::message::{CallError, Lane, LifeWatch, Pending, Request, Response};
+use super::message::{CallError, IncarnationWatch, Lane, Pending, Request, Response};
 use super::reader::{FrameReader, ReadError, Received};
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
@@ -165,8 +165,8 @@ impl Connection {
     }
 }
 
-/// A connection to a node that has said who it is, and what ends it when that node's life is over.
-type Opened = (FrameReader<ReadHalf<Box<dyn Stream>>>, WriteHalf<Box<dyn Stream>>, Option<LifeWatch>);
+/// A connection to a node that has said who it is, and what ends it when that node's incarnation is over.
+type Opened = (FrameReader<ReadHalf<Box<dyn Stream>>>, WriteHalf<Box<dyn Stream>>, Option<IncarnationWatch>);
 
 /// One attempt to connect, and the connection that results. If it is dropped, as when its task is aborted, it still fails all
 /// calls.
@@ -215,30 +215,32 @@ impl Run {
         let Connection { shared, to, lane, .. } = &*self.connection;
         let (reader, mut writer) = tokio::io::split(self.connect(address).await?);
         let mut reader = FrameReader::new(reader, &shared.limits, &shared.buffers);
-        let hello = Hello::node(shared.identity, *to, *lane, shared.handler.life().is_some());
+        let hello = Hello::node(shared.identity, *to, *lane, shared.handler.incarnation().is_some());
         let greeting = greet(&mut reader, &mut writer, &hello, &shared.limits, &shared.counters);
         let welcome = greeting.await.map_err(End::Handshake)?;
         if let Some(reason) = welcome.refusal(&hello) {
             return Err(End::Refused(reason));
         }
-        let link = self.admit_life(&welcome, &mut reader, &mut writer).await?;
+        let link = self.admit_incarnation(&welcome, &mut reader, &mut writer).await?;
         Ok((reader, writer, link))
     }
 
-    /// Exchanges lives, if both nodes can. Returns what ends the connection when the other node's life is over.
-    async fn admit_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    /// Exchanges incarnations, if both nodes can. Returns what ends the connection when the other node's incarnation is over.
+    async fn admit_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         welcome: &Welcome,
         reader: &mut FrameReader<R>,
         writer: &mut W,
-    ) -> Result<Option<LifeWatch>, End> {
+    ) -> Result<Option<IncarnationWatch>, End> {
         let Connection { shared, to, .. } = &*self.connection;
-        let Some(own) = shared.handler.life().filter(|_| welcome.has_lives()) else { return Ok(None) };
-        let said =
-            tell_life(reader, writer, own.clone(), &shared.limits, &shared.counters).await.map_err(End::Handshake)?;
+        let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else { return Ok(None) };
+        let said = tell_incarnation(reader, writer, own.clone(), &shared.limits, &shared.counters)
+            .await
+            .map_err(End::Handshake)?;
         // The other node is told, too: an old copy may not know of this one, and never call it. What a stale node says does not count.
-        let met = shared.admit_life(*to, said.life, None);
-        let verdict = LifeFrame { life: own, refusal: met.as_ref().err().copied() }.frame(FrameType::Hello);
+        let met = shared.admit_incarnation(*to, said.incarnation, None);
+        let verdict =
+            IncarnationFrame { incarnation: own, refusal: met.as_ref().err().copied() }.frame(FrameType::Hello);
         let written = write_frames(writer, vec![verdict], shared.limits.handshake_timeout, &shared.counters).await;
         let link = met.map_err(|why| End::Refused(format!("it is not taken for node {to}: {why}")))?;
         if let Some(why) = said.refusal {

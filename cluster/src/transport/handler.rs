@@ -1,6 +1,6 @@
 //! What the transport needs from its user: the addresses of other nodes, and someone to take their requests.
 
-use super::message::{Lane, Life, LifeRefusal, LifeWatch, Peer, Request};
+use super::message::{Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reply::Reply;
 use crate::ids::{ClusterId, NodeId};
 use std::time::Duration;
@@ -25,25 +25,25 @@ pub trait Handler: Send + Sync + 'static {
         true
     }
 
-    /// The life that this node sends in handshakes. With `None`, no lives are exchanged.
-    fn life(&self) -> Option<Life> {
+    /// The incarnation that this node sends in handshakes. With `None`, no incarnations are exchanged.
+    fn incarnation(&self) -> Option<Incarnation> {
         None
     }
 
-    /// Called when a node says which life it is in, at each connection in either direction. `silent_for`: how long nothing came from it;
-    /// `lane`: that on which it connects, `None` if this node does. The connection ends when the result is closed.
-    fn admit_life(
+    /// Called when a node says which incarnation it is in, at each connection in either direction. `silent_for`: how long nothing came from
+    /// it; `lane`: that on which it connects, `None` if this node does. The connection ends when the result is closed.
+    fn admit_incarnation(
         &self,
         _node: NodeId,
-        _life: Life,
+        _incarnation: Incarnation,
         _silent_for: Option<Duration>,
         _lane: Option<Lane>,
-    ) -> Result<Option<LifeWatch>, LifeRefusal> {
+    ) -> Result<Option<IncarnationWatch>, IncarnationRefusal> {
         Ok(None)
     }
 
-    /// Called when another node refuses this node's life.
-    fn on_refused(&self, _by: NodeId, _why: LifeRefusal) {}
+    /// Called when another node refuses this node's incarnation.
+    fn on_refused(&self, _by: NodeId, _why: IncarnationRefusal) {}
 
     /// Called when a node of another cluster took this one for a node of its own, and was refused.
     fn refused(&self, _cluster: ClusterId) {}

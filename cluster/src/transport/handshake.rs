@@ -27,12 +27,12 @@
 //! | 8 | 8 | node | the answerer's node id |
 //! | 16 | 16 | cluster | the answerer's cluster id |
 //!
-//! In version 2, three frames of the types 1, 2 and 1 follow: the caller's [`Life`], the answerer's with its verdict, and the caller's
-//! again with its own verdict. Each header is a [`LifeFrame`] in postcard. All other frames are the same in both versions.
+//! In version 2, three frames of the types 1, 2 and 1 follow: the caller's [`Incarnation`], the answerer's with its verdict, and the
+//! caller's again with its own verdict. Each header is an [`IncarnationFrame`] in postcard. All other frames are the same in both versions.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType, Payload, VERSION};
 use super::limits::Limits;
-use super::message::{EARLIER_LIVES_MAX, Identity, Lane, Life, LifeRefusal, Peer};
+use super::message::{EARLIER_INCARNATIONS_MAX, Identity, Incarnation, IncarnationRefusal, Lane, Peer};
 use super::reader::{FrameReader, ReadError, Received};
 use super::stats::Counters;
 use super::writer::write_frames;
@@ -45,11 +45,12 @@ use tokio::time::timeout;
 const HELLO_BYTES: usize = 40;
 const WELCOME_BYTES: usize = 32;
 
-/// Limits of the frames with a life, in which a number takes up to ten bytes.
-const LIFE_LIMITS: FrameLimits = FrameLimits { header_bytes_max: 64 + 20 * EARLIER_LIVES_MAX, body_bytes_max: 0 };
+/// Limits of the frames with an incarnation, in which a number takes up to ten bytes.
+const INCARNATION_LIMITS: FrameLimits =
+    FrameLimits { header_bytes_max: 64 + 20 * EARLIER_INCARNATIONS_MAX, body_bytes_max: 0 };
 
-/// From this version on, nodes say which life they are in.
-const LIVES_VERSION: u8 = 2;
+/// From this version on, nodes say which incarnation they are in.
+const INCARNATIONS_VERSION: u8 = 2;
 
 /// Limits of these two frames.
 pub(super) const LIMITS: FrameLimits = FrameLimits { header_bytes_max: 64, body_bytes_max: 0 };
@@ -80,11 +81,11 @@ pub(super) enum Verdict {
     TooManyConnections,
 }
 
-/// The handshake frame with the sender's life, and its verdict on the receiver's.
+/// The handshake frame with the sender's incarnation, and its verdict on the receiver's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LifeFrame {
-    pub life: Life,
-    pub refusal: Option<LifeRefusal>,
+pub(super) struct IncarnationFrame {
+    pub incarnation: Incarnation,
+    pub refusal: Option<IncarnationRefusal>,
 }
 
 /// Says hello on a new connection and waits for the answer.
@@ -105,27 +106,27 @@ pub(super) async fn greet<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     timeout(time_limit, greeting).await.unwrap_or(Err(ReadError::Idle(time_limit)))
 }
 
-/// Says which life this node is in, and waits for the answer.
-pub(super) async fn tell_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+/// Says which incarnation this node is in, and waits for the answer.
+pub(super) async fn tell_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
-    own: Life,
+    own: Incarnation,
     limits: &Limits,
     counters: &Counters,
-) -> Result<LifeFrame, ReadError> {
-    let said = LifeFrame { life: own, refusal: None };
+) -> Result<IncarnationFrame, ReadError> {
+    let said = IncarnationFrame { incarnation: own, refusal: None };
     write_frames(writer, vec![said.frame(FrameType::Hello)], limits.handshake_timeout, counters).await?;
-    expect_life(reader, FrameType::Welcome, limits, counters).await
+    expect_incarnation(reader, FrameType::Welcome, limits, counters).await
 }
 
-/// Waits for the other node to say which life it is in; `frame` is the type of that frame.
-pub(super) async fn expect_life<R: AsyncRead + Unpin>(
+/// Waits for the other node to say which incarnation it is in; `frame` is the type of that frame.
+pub(super) async fn expect_incarnation<R: AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
     frame: FrameType,
     limits: &Limits,
     counters: &Counters,
-) -> Result<LifeFrame, ReadError> {
-    Ok(LifeFrame::read(&next_frame(reader, LIFE_LIMITS, limits, counters).await?, frame)?)
+) -> Result<IncarnationFrame, ReadError> {
+    Ok(IncarnationFrame::read(&next_frame(reader, INCARNATION_LIMITS, limits, counters).await?, frame)?)
 }
 
 /// Waits for the hello on a new connection.
@@ -151,9 +152,9 @@ async fn next_frame<R: AsyncRead + Unpin>(
 }
 
 impl Hello {
-    /// `has_life`: whether this node has a life to tell.
-    pub(super) fn node(identity: Identity, to: NodeId, lane: Lane, has_life: bool) -> Hello {
-        let version = if has_life { LIVES_VERSION } else { VERSION };
+    /// `has_incarnation`: whether this node has an incarnation to tell.
+    pub(super) fn node(identity: Identity, to: NodeId, lane: Lane, has_incarnation: bool) -> Hello {
+        let version = if has_incarnation { INCARNATIONS_VERSION } else { VERSION };
         Hello::Node { version, identity, to, lane }
     }
 
@@ -161,15 +162,15 @@ impl Hello {
         Hello::Stranger { version: VERSION }
     }
 
-    /// Whether the caller tells its life to a node that tells its own.
-    pub(super) fn tells_life(&self) -> bool {
-        matches!(*self, Hello::Node { version, .. } if version >= LIVES_VERSION)
+    /// Whether the caller tells its incarnation to a node that tells its own.
+    pub(super) fn tells_incarnation(&self) -> bool {
+        matches!(*self, Hello::Node { version, .. } if version >= INCARNATIONS_VERSION)
     }
 
-    /// The version to speak, if this node has a life to tell or not.
-    pub(super) fn common_version(&self, has_life: bool) -> u8 {
+    /// The version to speak, if this node has an incarnation to tell or not.
+    pub(super) fn common_version(&self, has_incarnation: bool) -> u8 {
         match *self {
-            Hello::Node { version, .. } if has_life => version.min(LIVES_VERSION),
+            Hello::Node { version, .. } if has_incarnation => version.min(INCARNATIONS_VERSION),
             _ => VERSION,
         }
     }
@@ -232,9 +233,9 @@ impl Welcome {
         Welcome { version, verdict, identity }
     }
 
-    /// Whether both nodes say which life they are in.
-    pub(super) fn has_lives(&self) -> bool {
-        self.version >= LIVES_VERSION
+    /// Whether both nodes say which incarnation they are in.
+    pub(super) fn has_incarnations(&self) -> bool {
+        self.version >= INCARNATIONS_VERSION
     }
 
     /// Why the side that sent `hello` must not use this connection; `None` if it may.
@@ -272,19 +273,19 @@ impl Welcome {
         let (version, verdict) = (header.get_u8(), Verdict::decode(header.get_u8()).ok_or(FrameError::Handshake)?);
         let reserved = header.get_uint_le(6);
         let identity = Identity { node: NodeId(header.get_u64_le()), cluster: ClusterId(header.get_u128_le()) };
-        if reserved != 0 || !(VERSION..=LIVES_VERSION).contains(&version) {
+        if reserved != 0 || !(VERSION..=INCARNATIONS_VERSION).contains(&version) {
             return Err(FrameError::Handshake);
         }
         Ok(Welcome { version, verdict, identity })
     }
 }
 
-impl LifeFrame {
+impl IncarnationFrame {
     pub(super) fn frame(&self, frame: FrameType) -> Frame {
         control_frame(frame, postcard::to_allocvec(self).expect("plain data encodes into memory").into())
     }
 
-    pub(super) fn read(received: &Received, frame: FrameType) -> Result<LifeFrame, FrameError> {
+    pub(super) fn read(received: &Received, frame: FrameType) -> Result<IncarnationFrame, FrameError> {
         postcard::from_bytes(&control_header(received, frame, received.header.len())?)
             .map_err(|_| FrameError::Handshake)
     }
@@ -360,18 +361,18 @@ mod tests {
 
         #[test]
         fn welcome_survives_the_wire(verdict in prop::sample::select(&Verdict::ALL), identity in identities()) {
-            for version in [VERSION, LIVES_VERSION] {
+            for version in [VERSION, INCARNATIONS_VERSION] {
                 let welcome = Welcome::new(version, verdict, identity);
                 prop_assert_eq!(Welcome::read(&received(welcome.frame())), Ok(welcome));
             }
         }
 
         #[test]
-        fn a_life_survives_the_wire(number: u64, key: u64, log: u64, verdict in 0..3_usize) {
-            let refusal = [None, Some(LifeRefusal::AlsoRuns), Some(LifeRefusal::Older)][verdict];
-            let said = LifeFrame { life: Life { number, key, log, earlier: vec![(log, key)] }, refusal };
+        fn a_incarnation_survives_the_wire(number: u64, key: u64, log: u64, verdict in 0..3_usize) {
+            let refusal = [None, Some(IncarnationRefusal::AlsoRuns), Some(IncarnationRefusal::Older)][verdict];
+            let said = IncarnationFrame { incarnation: Incarnation { number, key, log, earlier: vec![(log, key)] }, refusal };
             let frame = received(said.frame(FrameType::Welcome));
-            prop_assert_eq!(LifeFrame::read(&frame, FrameType::Welcome), Ok(said));
+            prop_assert_eq!(IncarnationFrame::read(&frame, FrameType::Welcome), Ok(said));
         }
 
         #[test]

@@ -21,33 +21,33 @@ pub struct Identity {
 
 /// One incarnation of a node: from the start of its process to its end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
-    /// How many lives there were in this directory, this one included.
+pub struct Incarnation {
+    /// How many incarnations there were in this directory, this one included.
     pub number: u64,
-    /// Drawn at random for this life.
+    /// Drawn at random for this incarnation.
     pub key: u64,
     /// How far the node's log goes when it says this: a number that only grows.
     pub log: u64,
-    /// The lives before it, the latest first: the key of each, and how far the log went at its end.
+    /// The incarnations before it, the latest first: the key of each, and how far the log went at its end.
     pub earlier: Vec<(u64, u64)>,
 }
 
-/// Most earlier lives that are told.
-pub const EARLIER_LIVES_MAX: usize = 32;
+/// Most earlier incarnations that are told.
+pub const EARLIER_INCARNATIONS_MAX: usize = 32;
 
-/// Why a node refuses another node's life.
+/// Why a node refuses another node's incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum LifeRefusal {
-    /// An earlier life is not over yet, as far as is known. That may end.
+pub enum IncarnationRefusal {
+    /// An earlier incarnation is not over yet, as far as is known. That may end.
     #[error("another process runs as the same node")]
     AlsoRuns,
-    /// A later life, or a newer state of its directory, was seen.
+    /// A later incarnation, or a newer state of its directory, was seen.
     #[error("the same node has run since, with newer data")]
     Older,
 }
 
-/// Kept while a connection to a life of a node is open; closed when another life takes its place.
-pub type LifeWatch = watch::Receiver<()>;
+/// Kept while a connection to an incarnation of a node is open; closed when another incarnation takes its place.
+pub type IncarnationWatch = watch::Receiver<()>;
 
 /// Which of the two connections to a peer a request takes. Requests on one lane arrive in the order in which they were sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -34,7 +34,8 @@ pub use frame::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 pub use handler::{Directory, Handler};
 pub use limits::Limits;
 pub use message::{
-    CallError, EARLIER_LIVES_MAX, Identity, Lane, Life, LifeRefusal, LifeWatch, Peer, Pending, Request, Response,
+    CallError, EARLIER_INCARNATIONS_MAX, Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer,
+    Pending, Request, Response,
 };
 pub use reply::Reply;
 pub use stats::TransportStats;

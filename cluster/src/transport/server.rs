@@ -4,9 +4,9 @@
 //! peer's socket then fills up and slows it down.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
-use super::handshake::{Hello, LifeFrame, Verdict, Welcome, expect_hello, expect_life};
+use super::handshake::{Hello, IncarnationFrame, Verdict, Welcome, expect_hello, expect_incarnation};
 use super::heard::Heard;
-use super::message::{Lane, LifeWatch, Peer, Request};
+use super::message::{IncarnationWatch, Lane, Peer, Request};
 use super::reader::{FrameReader, ReadError, Received};
 use super::reply::Outbox;
 use super::shared::{Shared, until_over, with_sources};
@@ -117,7 +117,7 @@ impl Server {
             }
         };
         let Some(node) = self.admit(&hello, address, &mut writer).await else { return };
-        let Some(link) = self.admit_life(&hello, address, &mut reader, &mut writer).await else { return };
+        let Some(link) = self.admit_incarnation(&hello, address, &mut reader, &mut writer).await else { return };
         let peer = hello.peer();
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
@@ -160,7 +160,7 @@ impl Server {
                 verdict = Verdict::TooManyConnections;
             }
         }
-        let version = hello.common_version(handler.life().is_some());
+        let version = hello.common_version(handler.incarnation().is_some());
         let welcome = Welcome::new(version, verdict, *identity).frame();
         let written = write_frames(writer, vec![welcome], limits.handshake_timeout, counters).await;
         if verdict != Verdict::Welcome {
@@ -173,34 +173,35 @@ impl Server {
         Some(permit)
     }
 
-    /// Exchanges lives, if both nodes can. `None` if the connection is refused, otherwise what ends it when that life is over.
-    async fn admit_life<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    /// Exchanges incarnations, if both nodes can. `None` if the connection is refused, otherwise what ends it when that incarnation is
+    /// over.
+    async fn admit_incarnation<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
         hello: &Hello,
         address: &str,
         reader: &mut FrameReader<R>,
         writer: &mut W,
-    ) -> Option<Option<LifeWatch>> {
+    ) -> Option<Option<IncarnationWatch>> {
         let Shared { handler, limits, counters, .. } = &*self.shared;
-        let (Hello::Node { identity, lane, .. }, Some(own)) = (hello, handler.life()) else { return Some(None) };
-        if !hello.tells_life() {
+        let (Hello::Node { identity, lane, .. }, Some(own)) = (hello, handler.incarnation()) else { return Some(None) };
+        if !hello.tells_incarnation() {
             return Some(None);
         }
-        let said = match expect_life(reader, FrameType::Hello, limits, counters).await {
+        let said = match expect_incarnation(reader, FrameType::Hello, limits, counters).await {
             Ok(said) => said,
             Err(error) => {
                 self.log_end(hello.peer(), address, &End::Read(error));
                 return None;
             }
         };
-        let met = self.shared.admit_life(identity.node, said.life, Some(*lane));
-        let answer = LifeFrame { life: own, refusal: met.as_ref().err().copied() };
+        let met = self.shared.admit_incarnation(identity.node, said.incarnation, Some(*lane));
+        let answer = IncarnationFrame { incarnation: own, refusal: met.as_ref().err().copied() };
         let written = write_frames(writer, vec![answer.frame(FrameType::Welcome)], limits.handshake_timeout, counters);
         let written = written.await;
         match met {
             Ok(link) => {
                 written.ok()?;
-                let refusal = expect_life(reader, FrameType::Hello, limits, counters).await.ok()?.refusal;
+                let refusal = expect_incarnation(reader, FrameType::Hello, limits, counters).await.ok()?.refusal;
                 refusal.inspect(|why| handler.on_refused(identity.node, *why)).is_none().then_some(link)
             }
             Err(why) => {
@@ -217,7 +218,7 @@ impl Server {
         &self,
         node: NodeId,
         lane: Lane,
-        link: Option<LifeWatch>,
+        link: Option<IncarnationWatch>,
         reader: FrameReader<R>,
         writer: W,
     ) -> End {

@@ -3,7 +3,7 @@
 use super::handler::{Directory, Handler};
 use super::heard::HeardNodes;
 use super::limits::Limits;
-use super::message::{Identity, Lane, Life, LifeRefusal, LifeWatch};
+use super::message::{Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane};
 use super::reader::Buffers;
 use super::stats::Counters;
 use crate::environment::Environment;
@@ -44,14 +44,19 @@ impl Shared {
 }
 
 impl Shared {
-    /// Another node has said which life it is in.
-    pub fn admit_life(&self, node: NodeId, life: Life, lane: Option<Lane>) -> Result<Option<LifeWatch>, LifeRefusal> {
-        self.handler.admit_life(node, life, self.heard.last(node).map(|last| last.elapsed()), lane)
+    /// Another node has said which incarnation it is in.
+    pub fn admit_incarnation(
+        &self,
+        node: NodeId,
+        incarnation: Incarnation,
+        lane: Option<Lane>,
+    ) -> Result<Option<IncarnationWatch>, IncarnationRefusal> {
+        self.handler.admit_incarnation(node, incarnation, self.heard.last(node).map(|last| last.elapsed()), lane)
     }
 }
 
-/// Waits until another life of the node has taken the place of the one at the other end of a connection.
-pub(super) async fn until_over(link: Option<LifeWatch>) {
+/// Waits until another incarnation of the node has taken the place of the one at the other end of a connection.
+pub(super) async fn until_over(link: Option<IncarnationWatch>) {
     match link {
         Some(mut link) => while link.changed().await.is_ok() {},
         None => std::future::pending().await,

@@ -5,16 +5,16 @@
 
 mod directory;
 mod founding;
+mod incarnations;
 mod leaving;
 mod levels;
-mod lives;
 mod slow;
 mod space;
 mod support;
 
 use bytes::Bytes;
 use cluster::{Error, PartitionId, Target};
-use lives::{append_until_reported, copy};
+use incarnations::{append_until_reported, copy};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

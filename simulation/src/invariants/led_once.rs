@@ -13,14 +13,15 @@ pub struct LedOnce {
 }
 
 impl LedOnce {
-    /// Notes that a node begins to lead a group. `life` counts the processes of the node.
-    pub fn leads(&mut self, group: u64, term: u64, machine: &str, life: u64) -> Result<(), Violation> {
-        let held = *self.leaderships.entry((group, term, machine.to_owned())).or_insert(life);
-        if held == life {
+    /// Notes that a node begins to lead a group. `incarnation` counts the processes of the node.
+    pub fn leads(&mut self, group: u64, term: u64, machine: &str, incarnation: u64) -> Result<(), Violation> {
+        let held = *self.leaderships.entry((group, term, machine.to_owned())).or_insert(incarnation);
+        if held == incarnation {
             return Ok(());
         }
-        let detail =
-            format!("{machine} leads group {group} in term {term} in life {life}, after it did in life {held}");
+        let detail = format!(
+            "{machine} leads group {group} in term {term} in incarnation {incarnation}, after it did in incarnation {held}"
+        );
         Err(Violation::new("led-once", detail))
     }
 }
@@ -30,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_life_in_the_same_leadership_is_seen() {
+    fn a_second_incarnation_in_the_same_leadership_is_seen() {
         let mut led = LedOnce::default();
         led.leads(1, 5, "n1", 1).unwrap();
         led.leads(1, 5, "n2", 1).unwrap();

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// What is known of all groups, and the first violation.
 #[derive(Debug, Default)]
 pub struct Watch {
-    lives: BTreeMap<String, u64>,
+    incarnations: BTreeMap<String, u64>,
     leaders: BTreeMap<u64, String>,
     log_matching: LogMatching,
     leader_complete: LeaderComplete,
@@ -28,8 +28,8 @@ pub struct Watch {
 
 impl Watch {
     /// A node starts a process.
-    pub fn node_started(&mut self, machine: &str, life: u64) {
-        self.lives.insert(machine.to_owned(), life);
+    pub fn node_started(&mut self, machine: &str, incarnation: u64) {
+        self.incarnations.insert(machine.to_owned(), incarnation);
         self.log_matching.node_started(machine);
     }
 
@@ -85,8 +85,8 @@ impl Watch {
                 let is_partition = number("group") > 0;
                 self.takeovers += u64::from(is_partition && before.is_some_and(|before| before != machine));
                 self.leaders.insert(number("group"), machine.to_owned());
-                let life = self.lives.get(machine).copied().unwrap_or(0);
-                self.led_once.leads(number("group"), number("term"), machine, life)
+                let incarnation = self.incarnations.get(machine).copied().unwrap_or(0);
+                self.led_once.leads(number("group"), number("term"), machine, incarnation)
             }
             "leads no more" => {
                 if self.leader(number("group")) == Some(machine) {

@@ -29,7 +29,7 @@ pub struct Node {
     /// Disk, network, clock and tasks, which outlive its process.
     pub hardware: Hardware,
     /// How often it was started: the number of its current process.
-    pub life: u64,
+    pub incarnation: u64,
     /// Until when it may end by itself, because of what a fault did to it.
     pub excused_until: Option<Duration>,
     /// Set when its power goes in the middle of a disk operation; the world then stops its machine.
@@ -62,7 +62,7 @@ impl Node {
                 clock,
             },
             name,
-            life: 0,
+            incarnation: 0,
             excused_until: None,
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
@@ -74,12 +74,12 @@ impl Node {
 
     /// Starts a process.
     pub fn start(&mut self, plan: &Plan, network: &SharedNetwork, watch: &Rc<RefCell<Watch>>, start: &StartNode) {
-        self.life += 1;
+        self.incarnation += 1;
         network.power_on(&self.name);
-        watch.borrow_mut().node_started(&self.name, self.life);
+        watch.borrow_mut().node_started(&self.name, self.incarnation);
         self.has_lost_power.store(false, Ordering::Relaxed);
         self.stop = Rc::default();
-        let seed = plan.seed.wrapping_mul(1_000_003).wrapping_add(self.number * 1000 + self.life);
+        let seed = plan.seed.wrapping_mul(1_000_003).wrapping_add(self.number * 1000 + self.incarnation);
         let addresses = |nodes: &mut dyn Iterator<Item = u64>| {
             nodes.map(|node| format!("{}:{}", node_name(node), self.cluster_port)).collect()
         };
@@ -103,8 +103,8 @@ impl Node {
             replace_after: Duration::from_millis(plan.world.replace_after_ms),
             shutdown: Box::pin(async move { stop.notified().await }),
         };
-        trace::line(format_args!("{} starts, life {}", self.name, self.life));
-        timeline::mark(&self.name, "start", || format!("life {}", self.life));
+        trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));
+        timeline::mark(&self.name, "start", || format!("incarnation {}", self.incarnation));
         let start = start.clone();
         self.machine.start(move || start(node));
     }

@@ -52,7 +52,7 @@ fn a_snapshot_of_a_machine_takes_nothing_back_where_nodes_wait_for_all() {
 /// A copy that cannot be told from the original, like that of a whole disk. The node replaces these files, so links keep them.
 fn snapshot(from: &Path, to: &Path) {
     copy(from, to);
-    for name in ["life", "lives"] {
+    for name in ["incarnation", "incarnations"] {
         std::fs::remove_file(to.join(name)).unwrap();
         std::fs::hard_link(from.join(name), to.join(name)).unwrap();
     }
@@ -64,7 +64,7 @@ fn older_directory_takes_nothing_back(copy: fn(&Path, &Path), configure: fn(&mut
     nodes.pop().unwrap().shut_down();
     let backup = tempfile::tempdir().unwrap();
     copy(places[2].path(), backup.path());
-    // The first and the third node ack what the second one never gets, in a life that it never sees.
+    // The first and the third node ack what the second one never gets, in an incarnation that it never sees.
     nodes.remove(1).kill();
     nodes.push(places[2].start());
     places[2].configure = configure;
@@ -199,7 +199,7 @@ fn a_copy_from_before_others_joined_is_refused_each_time_and_leaves_the_true_dir
     founder.shut_down();
     assert!(refusal(&old).contains("newer data"));
     // As in a backup of the first release.
-    ["life", "lives"].iter().for_each(|name| std::fs::remove_file(old.path().join(name)).unwrap());
+    ["incarnation", "incarnations"].iter().for_each(|name| std::fs::remove_file(old.path().join(name)).unwrap());
     (0..3).for_each(|_| assert!(refusal(&old).contains("newer data")));
     let founder = first.start();
     founder.append(0, 1).unwrap();

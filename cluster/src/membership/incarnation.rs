@@ -1,0 +1,104 @@
+//! Which start of the node this is: the file `incarnation`, written before the node talks to others as a member.
+//!
+//! Each start makes the next incarnation, with a key of its own. So the others notice if two processes run as one node, or if a node comes
+//! back with an older directory ([`super::incarnations`]). The file also tells a directory from its copy.
+
+use super::file::{self, Kind};
+use crate::environment::{Environment, is_exhausted};
+use crate::transport::{EARLIER_INCARNATIONS_MAX, Incarnation};
+use std::io;
+
+const KIND: Kind = Kind { path: "incarnation", magic: *b"HMLF", version: 1 };
+
+/// The incarnation that a starting node is about to begin. Nothing of it is on the disk yet.
+#[derive(Debug)]
+pub struct NextIncarnation {
+    /// The last one of this directory: incarnation 0 if it has no such file.
+    last: Incarnation,
+    /// The next one.
+    pub incarnation: Incarnation,
+    /// Whether the file is a copy, and may be older than the node was.
+    pub is_copy: bool,
+}
+
+impl NextIncarnation {
+    /// Draws the incarnation that follows the one in the file. `log`: how far the node's log goes.
+    pub async fn draw(environment: &Environment, log: u64) -> io::Result<NextIncarnation> {
+        let (last, is_copy) = read(environment).await?;
+        let earlier =
+            [(last.key, log)].into_iter().chain(last.earlier.iter().copied()).take(EARLIER_INCARNATIONS_MAX).collect();
+        let incarnation = Incarnation { number: last.number + 1, key: environment.entropy.next_u64(), log, earlier };
+        Ok(NextIncarnation { last, incarnation, is_copy })
+    }
+
+    /// Begins it, durably. On a full disk the last incarnation goes on instead: without its start the node could not make any room.
+    pub async fn begin(self, environment: &Environment) -> io::Result<Incarnation> {
+        match file::write_original(environment, KIND, self.incarnation.clone()).await {
+            Err(error) if is_exhausted(&error) && read(environment).await?.0 == self.last => {
+                tracing::warn!(%error, "this start is not noted on the disk");
+                Ok(self.last)
+            }
+            written => written.map(|()| self.incarnation),
+        }
+    }
+}
+
+/// The incarnation in the file, and whether that is a copy.
+async fn read(environment: &Environment) -> io::Result<(Incarnation, bool)> {
+    let read = file::read_original(environment, KIND).await.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => {
+            let advice =
+                "others cannot tell this node from a copy of it any more: start it with an empty directory and --join";
+            io::Error::new(error.kind(), format!("{error}; {advice}"))
+        }
+        _ => error,
+    });
+    Ok(read?.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    #[test]
+    fn bytes_are_the_golden_ones() {
+        let stored = (Some(7u64), Incarnation { number: 3, key: 9, log: 100, earlier: vec![(8, 100), (5, 40)] });
+        let golden = include_bytes!("../../tests/golden/incarnation.v1");
+        assert_eq!(file::encode(KIND, &stored), golden);
+        assert_eq!(file::decode::<(Option<u64>, Incarnation)>(KIND, golden).unwrap(), stored);
+    }
+
+    async fn draw(directory: &Path) -> NextIncarnation {
+        NextIncarnation::draw(&Environment::system(directory).unwrap(), 7).await.unwrap()
+    }
+
+    async fn begin(directory: &Path) -> Incarnation {
+        draw(directory).await.begin(&Environment::system(directory).unwrap()).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_copy_of_a_directory_is_noticed_until_it_has_begun_an_incarnation() {
+        let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (first, second) = (begin(one.path()).await, begin(one.path()).await);
+        assert_eq!((first.number, second.number, second.earlier[0]), (1, 2, (first.key, 7)));
+        assert!(!draw(one.path()).await.is_copy);
+        std::fs::copy(one.path().join("incarnation"), other.path().join("incarnation")).unwrap();
+        for _ in 0..2 {
+            let copy = draw(other.path()).await;
+            assert_eq!((copy.incarnation.number, copy.is_copy), (3, true));
+        }
+        begin(other.path()).await;
+        assert!(!draw(other.path()).await.is_copy);
+    }
+
+    #[tokio::test]
+    async fn a_backup_that_is_copied_over_newer_files_is_noticed() {
+        let (directory, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        begin(directory.path()).await;
+        std::fs::copy(directory.path().join("incarnation"), backup.path().join("incarnation")).unwrap();
+        begin(directory.path()).await;
+        std::fs::copy(backup.path().join("incarnation"), directory.path().join("incarnation")).unwrap();
+        assert!(draw(directory.path()).await.is_copy);
+    }
+}

@@ -1,0 +1,262 @@
+//! Fences stale and duplicate nodes: keeps the newest incarnation seen of each other node, in memory and in the file `incarnations`.
+//!
+//! Raft relies on nodes that remember their votes and acked entries, so a node must not run twice, nor come back with an older directory.
+//! In every handshake a node sends its incarnation, and how far its log is durable now. An incarnation other than the known one is accepted
+//! only if
+//!
+//! - it descends from the known one, and that had all of the log at its end that it was ever seen to have: otherwise the directory is an
+//!   older one, however much it has written since;
+//! - the known incarnation is over: its connections are closed, or silent.
+//!
+//! The known incarnation, too, is refused if it comes back with a shorter log, as after restoring a snapshot of a machine with its memory.
+
+use super::file::{self, Kind};
+use crate::environment::{Environment, lock};
+use crate::ids::NodeId;
+use crate::transport::{Incarnation, IncarnationRefusal, IncarnationWatch};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// An incarnation whose connections are open but have been silent for so long is over: five heartbeats.
+pub const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+const KIND: Kind = Kind { path: "incarnations", magic: *b"HMLV", version: 1 };
+
+/// The content of the file: of each node the number and key of its incarnation, and how far its log went when last heard.
+type Stored = Vec<(NodeId, (u64, u64), u64)>;
+
+/// The newest incarnation of each other node.
+#[derive(Debug, Default)]
+pub struct Incarnations {
+    known: Mutex<BTreeMap<NodeId, Known>>,
+    /// What was last read or written.
+    stored: Mutex<Stored>,
+    /// Whether the file was a copy.
+    is_copy: bool,
+}
+
+#[derive(Debug)]
+struct Known {
+    /// Its number and key.
+    incarnation: (u64, u64),
+    /// How far its log went when last heard.
+    log: u64,
+    /// Connections of this incarnation end when this is dropped.
+    links: watch::Sender<()>,
+}
+
+impl Known {
+    fn new(incarnation: (u64, u64), log: u64) -> Known {
+        Known { incarnation, log, links: watch::Sender::new(()) }
+    }
+
+    /// Whether another incarnation may take the place of this one.
+    fn check(&self, next: &Incarnation, silent_for: Option<Duration>) -> Result<(), IncarnationRefusal> {
+        let (number, key) = self.incarnation;
+        let descends = next.number > number
+            && match next.earlier.get((next.number - number - 1) as usize) {
+                Some((earlier, log)) => *earlier == key && *log >= self.log,
+                // This node was away for more incarnations than are told.
+                None => next.earlier.last().is_some_and(|(_, log)| *log >= self.log),
+            };
+        let is_over = self.links.receiver_count() == 0 || silent_for.is_none_or(|silent| silent > SILENCE_MAX);
+        match () {
+            () if crate::planted::has("takes-old-copies") => Ok(()),
+            () if !descends => Err(IncarnationRefusal::Older),
+            () if !is_over => Err(IncarnationRefusal::AlsoRuns),
+            () => Ok(()),
+        }
+    }
+}
+
+impl Incarnations {
+    /// What the file holds; nothing if it is damaged.
+    pub async fn read(environment: &Environment) -> io::Result<Incarnations> {
+        let read = file::read_original::<Stored>(environment, KIND).await;
+        let (stored, is_copy) = match read {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                tracing::warn!(%error, "an older copy of another node may go unnoticed");
+                Default::default()
+            }
+            stored => stored?.unwrap_or_default(),
+        };
+        let known = stored.iter().map(|(node, incarnation, log)| (*node, Known::new(*incarnation, *log)));
+        Ok(Incarnations { known: Mutex::new(known.collect()), stored: Mutex::new(stored), is_copy })
+    }
+
+    /// Whether the file was a copy when it was read. It is replaced every second while entries are acked, so this shows also a backup that
+    /// was made since the last start and copied over the newer files.
+    pub fn is_copy(&self) -> bool {
+        self.is_copy
+    }
+
+    /// Forgets all incarnations. Backups that are restored together may be of slightly different times, and the newer would refuse the
+    /// older.
+    pub fn forget(&self) {
+        lock(&self.known).clear();
+    }
+
+    /// Writes the file if its content has changed. `is_forced` forces the write, which a node does when it starts and when it stops.
+    pub async fn write(&self, environment: &Environment, is_forced: bool) -> io::Result<()> {
+        let news: Stored =
+            lock(&self.known).iter().map(|(node, known)| (*node, known.incarnation, known.log)).collect();
+        if is_forced || news != *lock(&self.stored) {
+            file::write_original(environment, KIND, news.clone()).await?;
+            *lock(&self.stored) = news;
+        }
+        Ok(())
+    }
+
+    /// Accepts or refuses the incarnation in a node's handshake. `silent_for`: how long nothing has come from that node. `is_in_order`:
+    /// whether the handshake came on the same lane as the node's reports, so that no report can have overtaken it.
+    pub fn admit(
+        &self,
+        node: NodeId,
+        incarnation: Incarnation,
+        silent_for: Option<Duration>,
+        is_in_order: bool,
+    ) -> Result<IncarnationWatch, IncarnationRefusal> {
+        let mut all = lock(&self.known);
+        let known = all.entry(node).or_insert_with(|| Known::new((incarnation.number, incarnation.key), 0));
+        if (incarnation.number, incarnation.key) == known.incarnation {
+            if is_in_order && incarnation.log < known.log {
+                return Err(IncarnationRefusal::Older);
+            }
+        } else {
+            known.check(&incarnation, silent_for)?;
+            *known = Known::new((incarnation.number, incarnation.key), known.log);
+        }
+        Ok(known.links.subscribe())
+    }
+
+    /// A node reports how far its log goes.
+    pub fn note_log(&self, node: NodeId, log: u64) {
+        if let Some(known) = lock(&self.known).get_mut(&node) {
+            known.log = known.log.max(log);
+        }
+    }
+
+    /// Whether [`Incarnations::admit`] would accept an incarnation that has not begun yet. Notes nothing.
+    pub fn check(
+        &self,
+        node: NodeId,
+        next: &Incarnation,
+        silent_for: Option<Duration>,
+    ) -> Result<(), IncarnationRefusal> {
+        lock(&self.known).get(&node).map_or(Ok(()), |known| known.check(next, silent_for))
+    }
+
+    /// Whether a node has open connections to this one.
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        lock(&self.known).get(&node).is_some_and(|known| known.links.receiver_count() > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: NodeId = NodeId(2);
+    const NOW: Option<Duration> = Some(Duration::ZERO);
+
+    /// An incarnation that has just begun, after one with the key before its own.
+    fn incarnation(number: u64, key: u64, log: u64) -> Incarnation {
+        Incarnation { number, key, log, earlier: vec![(key - 1, log)] }
+    }
+
+    #[test]
+    fn a_restarted_node_is_met_as_soon_as_its_last_incarnation_is_over() {
+        let incarnations = Incarnations::default();
+        let first = incarnations.admit(NODE, incarnation(1, 7, 0), None, true).unwrap();
+        assert!(incarnations.admit(NODE, incarnation(1, 7, 0), NOW, true).is_ok(), "another connection");
+        assert_eq!(
+            incarnations.admit(NODE, incarnation(2, 8, 0), NOW, true).unwrap_err(),
+            IncarnationRefusal::AlsoRuns
+        );
+        drop(first);
+        let second = incarnations.admit(NODE, incarnation(2, 8, 0), NOW, true).unwrap();
+        assert!(second.has_changed().is_ok());
+        let third = incarnations.admit(NODE, incarnation(3, 9, 0), Some(Duration::from_secs(2)), true);
+        assert!(third.is_ok(), "the last one is silent, as after a power cut");
+        assert!(second.has_changed().is_err(), "its connections end");
+        assert_eq!(
+            incarnations.admit(NODE, incarnation(2, 8, 0), NOW, true).unwrap_err(),
+            IncarnationRefusal::Older,
+            "it was only paused"
+        );
+    }
+
+    #[test]
+    fn an_older_directory_is_refused() {
+        let incarnations = Incarnations::default();
+        drop(incarnations.admit(NODE, incarnation(4, 7, 100), None, true).unwrap());
+        incarnations.note_log(NODE, 150);
+        assert_eq!(
+            incarnations.admit(NODE, incarnation(4, 8, 150), None, true).unwrap_err(),
+            IncarnationRefusal::Older,
+            "a copy started first"
+        );
+        assert_eq!(
+            incarnations.admit(NODE, incarnation(5, 8, 149), None, true).unwrap_err(),
+            IncarnationRefusal::Older
+        );
+        assert!(incarnations.admit(NODE, incarnation(5, 8, 150), None, true).is_ok());
+    }
+
+    #[tokio::test]
+    async fn what_was_seen_outlives_the_process() {
+        let directory = tempfile::tempdir().unwrap();
+        let environment = Environment::system(directory.path()).unwrap();
+        let incarnations = Incarnations::read(&environment).await.unwrap();
+        drop(incarnations.admit(NODE, incarnation(4, 7, 100), None, true).unwrap());
+        incarnations.note_log(NODE, 150);
+        incarnations.write(&environment, false).await.unwrap();
+        let incarnations = Incarnations::read(&environment).await.unwrap();
+        assert_eq!(
+            incarnations.admit(NODE, incarnation(5, 8, 149), None, true).unwrap_err(),
+            IncarnationRefusal::Older
+        );
+        assert!(incarnations.admit(NODE, incarnation(5, 8, 150), None, true).is_ok());
+    }
+
+    #[test]
+    fn a_node_that_was_set_back_with_its_memory_is_refused() {
+        let incarnations = Incarnations::default();
+        drop(incarnations.admit(NODE, incarnation(4, 7, 100), None, true).unwrap());
+        incarnations.note_log(NODE, 150);
+        assert!(
+            incarnations.admit(NODE, incarnation(4, 7, 149), NOW, false).is_ok(),
+            "a report may have overtaken this"
+        );
+        assert_eq!(incarnations.admit(NODE, incarnation(4, 7, 149), NOW, true).unwrap_err(), IncarnationRefusal::Older);
+        assert!(incarnations.admit(NODE, incarnation(4, 7, 150), NOW, true).is_ok());
+    }
+
+    #[test]
+    fn bytes_are_the_golden_ones() {
+        let stored: (Option<u64>, Stored) = (Some(7), vec![(NODE, (3, 9), 101)]);
+        let golden = include_bytes!("../../tests/golden/incarnations.v1");
+        assert_eq!(file::encode(KIND, &stored), golden);
+        assert_eq!(file::decode::<(Option<u64>, Stored)>(KIND, golden).unwrap(), stored);
+    }
+
+    #[test]
+    fn an_older_directory_stays_refused_however_much_it_has_run_since() {
+        let incarnations = Incarnations::default();
+        drop(incarnations.admit(NODE, incarnation(4, 7, 100), None, true).unwrap());
+        incarnations.note_log(NODE, 150);
+        let check = |number, known| {
+            incarnations.check(NODE, &Incarnation { number, key: 1, log: 900, earlier: vec![(2, 800), known] }, None)
+        };
+        assert_eq!(check(6, (7, 149)), Err(IncarnationRefusal::Older), "copied within the known incarnation");
+        assert_eq!(check(6, (3, 700)), Err(IncarnationRefusal::Older), "copied before it");
+        assert_eq!(
+            [check(6, (7, 150)), check(99, (3, 150)), check(99, (3, 149))],
+            [Ok(()), Ok(()), Err(IncarnationRefusal::Older)]
+        );
+        assert!(incarnations.admit(NODE, incarnation(5, 8, 150), None, true).is_ok(), "asking has changed nothing");
+    }
+}
