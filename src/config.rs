@@ -6,11 +6,10 @@
 
 mod memory;
 mod settings;
-mod units;
 
 pub use settings::{Config, SETTINGS, Setting};
-pub use units::{format_bytes, format_duration, parse_bytes, parse_duration};
 
+use crate::domain::{format_bytes, format_duration};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

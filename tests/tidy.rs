@@ -19,13 +19,13 @@ const LIBRARIES: &[(&str, &[&str])] = &[
 
 /// Modules, and other modules that they must not name.
 const WALLS: &[(&str, &[&str])] = &[
-    ("src/domain/", &["format", "ingest", "aggregate", "rollup", "query", "http", "node"]),
-    ("src/format/", &["ingest", "aggregate", "rollup", "query", "http", "node"]),
-    ("src/ingest/", &["aggregate", "rollup", "query", "node"]),
-    ("src/aggregate/", &["ingest", "query", "rollup", "http", "node"]),
-    ("src/rollup/", &["ingest", "aggregate", "query", "http", "node"]),
-    ("src/query/", &["ingest", "aggregate", "rollup", "node"]),
-    ("src/admin/", &["ingest", "aggregate", "rollup", "query", "node"]),
+    ("src/domain/", &["format", "ingest", "aggregate", "rollup", "query", "http", "config", "node"]),
+    ("src/format/", &["ingest", "aggregate", "rollup", "query", "http", "config", "node"]),
+    ("src/ingest/", &["aggregate", "rollup", "query", "config", "node"]),
+    ("src/aggregate/", &["ingest", "query", "rollup", "http", "config", "node"]),
+    ("src/rollup/", &["ingest", "aggregate", "query", "http", "config", "node"]),
+    ("src/query/", &["ingest", "aggregate", "rollup", "config", "node"]),
+    ("src/admin/", &["ingest", "aggregate", "rollup", "query", "config", "node"]),
 ];
 
 /// The modules of `cluster`, from the bottom up: each imports only from those before it.

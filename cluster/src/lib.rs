@@ -16,9 +16,10 @@
 //!
 //! The modules from the top down; each uses only those below it:
 //!
-//! - `cluster`: the interface. `start`: from a data directory to a running node.
-//! - `requests`: what other nodes ask. `space`: purging idle groups. `hosting`: opening and closing replicas. `steward`: changing
-//!   the members and leaders of groups. `level`: what all members understand. `router`: appends and calls to the right node.
+//! - `cluster`: the interface. `start`: from a data directory to a running node. `rejoin`: asking the others before a restart.
+//! - `requests`: what other nodes ask. `announce`: telling them a new address. `space`: purging idle groups.
+//! - `hosting`: opening and closing replicas. `level`: what all members understand. `steward`: changing the members and leaders of groups.
+//! - `router`: appends and calls to the right node.
 //! - `node`: the replicas of this node, and what it knows of the others (`status`).
 //! - `membership`: the metadata group's state, and how a node enters the cluster.
 //! - `partition`: a replica as leader and follower. `raft`: consensus, by openraft.
@@ -42,7 +43,8 @@ mod membership;
 mod message;
 mod node;
 mod partition;
-mod planted;
+#[doc(hidden)]
+pub mod planted;
 mod raft;
 mod rejoin;
 mod requests;

@@ -3,7 +3,7 @@
 use super::failure::Failure;
 use super::process::{quoted, tell, unless_empty};
 use hourmark::client::Client;
-use hourmark::config::parse_duration;
+use hourmark::domain::parse_duration;
 use std::time::Duration;
 
 const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";

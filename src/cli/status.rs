@@ -7,7 +7,7 @@ use super::output::{self, Format, Output, Table, json};
 use futures::future::join_all;
 use hourmark::admin::Standing;
 use hourmark::client::Client;
-use hourmark::config::format_bytes;
+use hourmark::domain::format_bytes;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;

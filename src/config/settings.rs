@@ -4,8 +4,7 @@
 //! `src/node/mod.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/configuration.md` and the help texts.
 
-use super::units::{format_bytes, format_duration, parse_bytes, parse_duration};
-use crate::domain::CLOCK_AHEAD_MAX_MS;
+use crate::domain::{CLOCK_AHEAD_MAX_MS, format_bytes, format_duration, parse_bytes, parse_duration};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -60,9 +59,9 @@ pub struct Config {
     pub log_bytes_max: usize,
     /// How often a leader tells its followers that it lives.
     pub heartbeat_interval: Duration,
-    /// Shortest silence of a leader after which a follower stands for election.
+    /// Shortest time that a follower waits, after its leader's lease, before it stands for election.
     pub election_timeout_min: Duration,
-    /// Longest such silence; each follower draws its own between the two.
+    /// Longest such time, and the lease; each follower draws its own between the two.
     pub election_timeout_max: Duration,
     /// Memory for answers to repeated questions.
     pub cache_bytes: usize,
@@ -217,7 +216,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "lateness",
         what: "How long after its end an hour stays `open`. Later events are counted, too: they make the hour \
-               `amended`.",
+               `amended`. Fixed when the cluster is created; nodes that join ignore it.",
         why: "most events arrive within minutes, and an hour later few readers still wait for more",
         empty_default: "",
         is_basic: false,

@@ -13,6 +13,7 @@ mod rfc3339;
 mod rollup;
 mod sketch;
 mod time;
+mod units;
 
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
@@ -25,3 +26,4 @@ pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Estimate, Rollup, Values};
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig};
 pub use time::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, MS_PER_HOUR, TimeLimits};
+pub use units::{format_bytes, format_duration, parse_bytes, parse_duration};

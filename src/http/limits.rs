@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// The default of [`Limits::request_timeout`].
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// The limits of the HTTP server.
 #[derive(Debug, Clone)]
 pub struct Limits {
@@ -46,7 +49,7 @@ impl Default for Limits {
             refusals_max: 64,
             header_bytes_max: 16 * 1024,
             header_timeout: Duration::from_secs(75),
-            request_timeout: Duration::from_secs(120),
+            request_timeout: REQUEST_TIMEOUT,
             drain_bytes_max: 64 << 20,
             drain_timeout: Duration::from_secs(20),
             write_stall_timeout: Duration::from_secs(30),

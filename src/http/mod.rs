@@ -20,7 +20,7 @@ mod server;
 mod stream;
 
 pub use error::{PROBLEM_MEDIA_TYPE, Problem};
-pub use limits::Limits;
+pub use limits::{Limits, REQUEST_TIMEOUT};
 pub use parameters::read_parameters;
 pub use routes::{Routes, Shortcut};
 pub use server::{BoundServer, Server};

@@ -16,7 +16,7 @@ impl<'a> Expired<'a> {
         Expired { all_kept_from: expiry.map(Expiry::all_kept_from).unwrap_or_default(), expiry }
     }
 
-    /// Whether a time is too old for any app.
+    /// Whether a time is too old for at least one app.
     #[inline]
     pub fn may_contain(&self, time: EventTime) -> bool {
         time < self.all_kept_from

@@ -9,8 +9,8 @@
 //! partition has not refused, but also if it has answered "duplicate": so a retry completes what an interrupted attempt has left out.
 //!
 //! Which event times are accepted depends on the clock. So the home partition remembers the time limits of the first attempt, and a
-//! retry is read with those: it refuses the same lines, and accepts the same events. The retention is always the current one,
-//! but the limits keep out what had expired at first, as far as it is older than all that was accepted.
+//! retry is read with those: it refuses the same lines, and accepts the same events. Retention is checked anew. The stored
+//! limits also refuse expired events that are older than the first attempt's oldest accepted one.
 
 use super::admission::{Admission, Overloaded, Permit};
 use super::append::{Append, AppendError};

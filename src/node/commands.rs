@@ -7,6 +7,7 @@ use crate::domain::{
     EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits, Verdict, Verdicts,
 };
 use crate::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS};
+use crate::http;
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
@@ -19,10 +20,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// How long an append may take: longer than an election.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a leader may take to carry a command out: within the HTTP server's limit for a request.
+/// How long a leader may take to carry a command out.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
 /// How much longer the other replicas are waited for.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
+// The client must get the outcome, or a refusal that says what is known of it, before the server gives its request up.
+const _: () = assert!(
+    APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() < http::REQUEST_TIMEOUT.as_secs()
+);
 /// The pause in which this node learns of newer settings.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -86,7 +91,10 @@ impl Commands {
         match verdicts.as_ref().map(|verdicts| (verdicts.offset, &verdicts.parts[..])) {
             Some((offset, [Verdict::Accepted])) => Ok((Offset(offset), false)),
             Some((_, [Verdict::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
-            _ => Err(CommandError::Unavailable(format!("partition {partition} remembers as many senders as it can"))),
+            Some((_, [Verdict::TableFull])) => {
+                Err(CommandError::Unavailable(format!("partition {partition} remembers as many senders as it can")))
+            }
+            _ => Err(CommandError::Unavailable(format!("partition {partition} cannot tell the command from a repeat"))),
         }
     }
 

@@ -21,14 +21,14 @@ const SCRUB_PAUSE_FACTOR: u32 = 50;
 const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(24);
 
 /// The parts of the node that this takes.
-pub struct Erasing {
+pub struct ErasureTasks {
     pub cluster: Cluster,
     pub store: Store,
     pub commands: Arc<Commands>,
     pub expiry: CurrentExpiry,
 }
 
-impl Erasing {
+impl ErasureTasks {
     /// Starts the tasks. `scrub_pause`: the least time between two scrubs.
     pub fn start(self, environment: &Environment, scrub_pause: Duration) {
         environment.tasks.spawn("sweep", sweep(self.store.clone()));

@@ -32,7 +32,7 @@ use append::ClusterAppend;
 use cluster::environment::Environment;
 use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
-use erasing::Erasing;
+use erasing::ErasureTasks;
 use host::ProductHost;
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
@@ -229,7 +229,7 @@ fn start_erasing(
     expiry: CurrentExpiry,
 ) -> Arc<dyn Eraser> {
     let commands = Arc::new(Commands::new(cluster, environment, expiry.clone()));
-    let erasing = Erasing { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), expiry };
+    let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), expiry };
     erasing.start(environment, config.write_out_interval);
     #[cfg(debug_assertions)]
     let commands = planted::eraser(commands);

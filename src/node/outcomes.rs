@@ -14,6 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 const LAYOUT: &str = "outcome of a command";
 const VERSION: u8 = 128;
+// Both kinds of question come through one call, and only their first byte tells them apart.
+const _: () = assert!(VERSION != crate::query::MESSAGE_VERSION);
 
 /// How long a replica waits before it answers that it is not that far: less than an attempt at a call may take.
 const WAIT_MAX: Duration = Duration::from_secs(1);

@@ -67,8 +67,7 @@ impl LeaderReads for OpenReads {
 
 /// The offset up to which an answer must include all events.
 async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
-    #[cfg(debug_assertions)]
-    if super::planted::has("no-read-barrier") {
+    if cluster::planted::has("no-read-barrier") {
         return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
     }
     replica.read_barrier(deadline).await

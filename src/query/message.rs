@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The version of both layouts.
-const VERSION: u8 = 1;
+pub const VERSION: u8 = 1;
 
 /// Hours that one answer has at most.
 pub const ANSWER_HOURS_MAX: usize = 1000;

@@ -43,6 +43,7 @@ mod tests;
 pub use execute::Query;
 pub use http::endpoints;
 pub use led_partitions::LedPartitions;
+pub use message::VERSION as MESSAGE_VERSION;
 pub use partitions::{AskError, Partitions};
 pub use reads::{LeaderReads, Progress, ReadError, StoredReads};
 pub use serve::answer_while_starting;

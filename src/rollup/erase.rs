@@ -22,7 +22,7 @@ use std::sync::Arc;
 const STEP_ROLLUPS: usize = 1024;
 /// Looking an app up takes as long as reading so many.
 const APP_ROLLUPS: usize = 16;
-/// Commands whose outcome is remembered, for those who ask again.
+/// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
 const OUTCOMES_MAX: usize = 256;
 
 /// A command that is being carried out.

@@ -33,7 +33,7 @@ pub const PRODUCER_WEIGHT: u64 = 16;
 /// hours.
 pub const IDLE_HOURS: u32 = 25;
 /// Numbers of an edge that are remembered. Exactly-once rests on this: the unanswered entries of an edge must span no more, or a
-/// retried one would count twice. `src/node` checks it at compile time.
+/// retry is answered as expired although it may have counted. `src/node` checks it at compile time.
 pub const EDGE_SPAN: u64 = 1024;
 /// Edges that are remembered. Every start of a node is a new one.
 pub const EDGES_MAX: usize = 4096;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Bytes of an entry of the map, whose nodes are half empty.
 const ENTRY_BYTES: usize = 64;
 
-/// Rollups as of the capture of a snapshot, for those that are others in the store now, or may be.
+/// The values that rollups had when a snapshot was captured, for those that may have changed in the store since.
 #[derive(Debug, Default)]
 pub struct Overlay {
     /// `None` for an hour that had no rollup.

@@ -3,8 +3,7 @@
 use super::commands::{self, DryRun, flag, give, key};
 use crate::admin::eraser::Eraser;
 use crate::admin::erasures::{FOREVER, Settings, SettingsChange};
-use crate::config::{format_duration, parse_duration};
-use crate::domain::{AppId, Expiry, Retention, Selection};
+use crate::domain::{AppId, Expiry, Retention, Selection, format_duration, parse_duration};
 use crate::http::Problem;
 use axum::Json;
 use axum::body::Body;

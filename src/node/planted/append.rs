@@ -1,6 +1,5 @@
 //! Planted bugs in appending events.
 
-use super::chosen::has;
 use crate::domain::{Verdict, Verdicts};
 use crate::format::Entry;
 use crate::ingest::{Append, AppendError};
@@ -9,6 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::Tasks;
+use cluster::planted::has;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Planted bugs in writing to the disk.
 
-use super::chosen::has;
 use cluster::environment::{Access, Disk, DiskUsage, Environment, File};
+use cluster::planted::has;
 use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Planted bugs in giving commands.
 
-use super::chosen::has;
 use crate::admin::{CommandError, Eraser, Outcome};
 use crate::domain::{Expiry, ProducerId, Retention, Selection};
 use crate::format::Command;
 use async_trait::async_trait;
+use cluster::planted::has;
 use std::sync::Arc;
 
 /// Adds the planted bug, if there is one here.

@@ -1,12 +1,12 @@
 //! Planted bugs in asking leaders.
 
-use super::chosen::has;
 use crate::node::reads::ClusterPartitions;
 use crate::query::{AskError, Partitions};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::lock;
+use cluster::planted::has;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

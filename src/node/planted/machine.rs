@@ -1,11 +1,11 @@
 //! Planted bugs in what replicas apply.
 
-use super::chosen::has;
 use crate::domain::Hour;
 use crate::format::{Command, CommandEntry, Entry};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::lock;
+use cluster::planted::has;
 use cluster::{Committed, Durable, LogPosition, Payload, Snapshot, SnapshotChunks, StateMachine};
 use std::io;
 use std::sync::{Arc, Mutex};

@@ -1,11 +1,10 @@
 //! Bugs that are planted on purpose, to prove that the simulator finds them. Only builds with debug assertions have them.
 //!
-//! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. The few that are within
-//! consensus are in `cluster/src/raft/planted.rs`, and `no-read-barrier` is in `src/node/reads.rs`. `HOURMARK_PLANT` names the
-//! bug of a process. `docs/simulation.md` lists which invariant finds which bug, and `tests/planted_bugs.rs` proves it.
+//! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
+//! ask [`has`] where they are, as does `no-read-barrier` in `src/node/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
+//! `docs/simulation.md` lists which invariant finds which bug, and `tests/planted_bugs.rs` proves it.
 
 mod append;
-mod chosen;
 mod disk;
 mod eraser;
 mod leaders;
@@ -14,7 +13,6 @@ mod partition;
 mod stored;
 
 pub use append::append;
-pub use chosen::has;
 pub use disk::environment;
 pub use eraser::eraser;
 pub use leaders::leaders;
@@ -23,6 +21,7 @@ pub use partition::partition;
 pub use stored::stored;
 
 use super::settings::ClusterSettings;
+use cluster::planted::has;
 
 /// Bug `coarse-sketch`: builds sketches with ten times the error that answers state.
 pub fn sketches(settings: ClusterSettings) -> ClusterSettings {

@@ -1,11 +1,11 @@
 //! Planted bugs in what the aggregator reads of its partition.
 
-use super::chosen::has;
 use crate::aggregate::{Partition, ProposeError};
 use crate::domain::{Acceptance, AppId, Hour};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use std::io;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! Planted bugs in reading stored rollups.
 
-use super::chosen::has;
 use crate::domain::{AppId, Hour, Rollup, Values};
 use crate::format::{AppSelection, HourSelection, StoredApps, StoredHours, StoredSummary};
 use crate::query::{Progress, ReadError, StoredReads};
 use async_trait::async_trait;
 use cluster::environment::lock;
+use cluster::planted::has;
 use cluster::{Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
