@@ -14,6 +14,7 @@ use crate::start;
 use crate::state_machine::Host;
 use crate::status::Status;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -37,8 +38,13 @@ impl Cluster {
     ///
     /// Takes the exclusive use of the data directory. The caller has to stop the node when [`crate::environment::Tasks::failed`]
     /// says so.
-    pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>) -> Result<Cluster, Error> {
-        start::start(environment, config, host).await.map(|node| Cluster { node })
+    pub fn start(
+        environment: Environment,
+        config: Config,
+        host: Arc<dyn Host>,
+    ) -> BoxFuture<'static, Result<Cluster, Error>> {
+        // An `async fn` is compiled anew in each crate that awaits it, with all that it reaches: here, all of openraft.
+        Box::pin(async { start::start(environment, config, host).await.map(|node| Cluster { node }) })
     }
 
     /// This node's number.

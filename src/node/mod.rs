@@ -33,6 +33,7 @@ use cluster::environment::Environment;
 use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
 use erasing::ErasureTasks;
+use futures::future::BoxFuture;
 use host::ProductHost;
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
@@ -86,7 +87,7 @@ pub async fn run(
     let environment = planted::environment(environment);
     tokio::pin!(shutdown);
     let started = tokio::select! {
-        started = Node::start(&config, &environment, engine) => started?,
+        started = start(&config, &environment, engine) => started?,
         // No clean stop is needed: nothing was acked yet, and the files on disk are valid at any time.
         () = &mut shutdown => {
             environment.tasks.shutdown();
@@ -106,6 +107,11 @@ pub async fn run(
     }
     environment.tasks.shutdown();
     outcome
+}
+
+/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run`].
+fn start<'a>(config: &'a Config, environment: &'a Environment, engine: Engine) -> BoxFuture<'a, Result<Node, Error>> {
+    Box::pin(Node::start(config, environment, engine))
 }
 
 /// The parts of a node that serves.
