@@ -6,7 +6,7 @@ use super::imports::Imports;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::domain::{AppId, Hour};
-use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, Quarantined};
+use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined};
 use bytes::Bytes;
 use cluster::{Committed, HISTORY, Offset, Payload};
 use std::collections::VecDeque;
@@ -57,9 +57,9 @@ impl Filling {
         let earlier = |app: &AppId, hour: Hour| {
             // If the store cannot be read, the event is late. It is counted either way.
             let stored = arguments.progress.reading_store(|| arguments.partition.stored_hours_near(app, hour));
-            let mut hours = stored.unwrap_or_else(|_| vec![hour]);
-            hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
-            hours
+            let mut filled = stored.unwrap_or_else(|_| FilledHours { span: hour..Hour(hour.0 + 1), hours: vec![hour] });
+            filled.hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
+            filled
         };
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;

@@ -16,6 +16,7 @@ mod aggregator;
 mod arguments;
 mod erasures;
 mod filling;
+mod hour_set;
 mod imports;
 mod messages;
 mod node_supervisor;

@@ -32,7 +32,21 @@ impl Pace {
     /// How long it would take to come from `folded` entries to `wanted`; `None` if that is not known.
     pub fn time_for(&self, folded: u64, wanted: u64, now: Instant) -> Option<Duration> {
         let [(since, before), _] = self.marks.filter(|[(since, _), _]| now - *since >= OBSERVED_MIN)?;
-        let times = wanted.saturating_sub(folded) as f64 / folded.checked_sub(before).filter(|done| *done > 0)? as f64;
+        // An aggregator that stands still is taken to be about to fold one entry, so the time grows as long as it stands.
+        let times = wanted.saturating_sub(folded) as f64 / folded.checked_sub(before)?.max(1) as f64;
         Some((now - since).mul_f64(times))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_aggregator_that_stands_still_is_known_to_take_long() {
+        let (mut pace, begun) = (Pace::default(), Instant::now());
+        pace.note(7, true, begun);
+        assert_eq!(pace.time_for(7, 17, begun + OBSERVED_MIN / 2), None);
+        assert_eq!(pace.time_for(7, 17, begun + OBSERVED_MIN), Some(OBSERVED_MIN * 10));
     }
 }

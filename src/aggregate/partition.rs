@@ -3,7 +3,7 @@
 //! `src/node` implements it with `cluster::Replica` and the stored rollups, the tests with a log in memory.
 
 use crate::domain::{Acceptance, AppId, Expiry, Hour};
-use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
+use crate::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Committed, Offset, PartitionId, ReaderPosition, Term};
@@ -42,8 +42,8 @@ pub trait Partition: Send + Sync + 'static {
         Expiry::default()
     }
 
-    /// Some hours in which the app has a stored rollup: at least the nearest ones before `hour` and from it on. May read the disk.
-    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>>;
+    /// Which hours of the app have a stored rollup, in a span that contains `hour`. May read the disk.
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours>;
 
     /// Whether that may block for milliseconds now.
     fn store_may_wait(&self) -> bool {

@@ -7,7 +7,7 @@ use super::partition_supervisor::DEATHS_MAX;
 use super::*;
 use crate::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, Rollup, SketchConfig};
 use crate::format::{
-    BatchBuilder, Checkpoint, CheckpointAnswer, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, Part, Tally,
+    BatchBuilder, Checkpoint, CheckpointAnswer, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, FilledHours, Part, Tally,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -166,8 +166,13 @@ impl Partition for Script {
         Consumed { through: state.consumed, watermark_ms: state.watermark_ms }
     }
 
-    fn stored_hours_near(&self, app: &AppId, _: Hour) -> std::io::Result<Vec<Hour>> {
-        Ok(lock(&self.state).rollups.keys().filter(|(of, _)| of == app).map(|(_, hour)| *hour).collect())
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> std::io::Result<FilledHours> {
+        // As the store, which tells about one block at a time.
+        let span = Hour(hour.0 / 32 * 32)..Hour(hour.0 / 32 * 32 + 32);
+        let state = lock(&self.state);
+        let found = state.rollups.keys().filter(|(of, hour)| of == app && span.contains(hour));
+        let hours = found.map(|(_, hour)| *hour).collect();
+        Ok(FilledHours { span, hours })
     }
 
     fn acceptance(&self, offset: Offset) -> Option<Acceptance> {

@@ -7,7 +7,7 @@ use super::imports::{Arrival, Imports};
 use super::open_apps::{OpenApps, PENDING_MAX, Pending};
 use super::watermark::Watermark;
 use crate::domain::{Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
-use crate::format::{self, AppHours, AppSelection, Batch, EventsEntry, Quarantined, Tally};
+use crate::format::{self, AppHours, AppSelection, Batch, EventsEntry, FilledHours, Quarantined, Tally};
 use std::ops::Range;
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be folded.
@@ -24,8 +24,8 @@ pub struct WindowTable {
     bytes: usize,
 }
 
-/// Returns hours of an app that got events before a table began: at least the nearest ones before an hour and from it on.
-pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> Vec<Hour> + 'a;
+/// Says which hours of an app, around an hour, got events before a table began.
+pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> FilledHours + 'a;
 
 /// What came before a table, as far as it decides which events are late.
 pub struct History<'a> {
@@ -64,7 +64,8 @@ impl WindowTable {
         watermark: &mut Watermark,
         config: &SketchConfig,
     ) -> Result<(), format::Error> {
-        let history = History { imports: &mut Imports::default(), earlier: &|_, _| Vec::new() };
+        let none = FilledHours { span: Hour(0)..Hour(u32::MAX), hours: Vec::new() };
+        let history = History { imports: &mut Imports::default(), earlier: &|_, _| none.clone() };
         self.fold_after(history, entry, acceptance, watermark, config)
     }
 
@@ -210,7 +211,11 @@ impl WindowTable {
         }
         let mut gaps = None;
         if oldest < sealed_hours * MS_PER_HOUR {
-            let filled = |id: &AppId, hour| (history.earlier)(id, hour).into_iter().chain(app.filled_hours()).collect();
+            let filled = |id: &AppId, hour| {
+                let mut filled = (history.earlier)(id, hour);
+                filled.hours.extend(app.filled_hours());
+                filled
+            };
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
         let mut rest = events;
@@ -222,8 +227,7 @@ impl WindowTable {
             let mut late = 0;
             app.add(events.iter().map(|(time, value)| {
                 let hour = time.hour();
-                let is_late =
-                    u64::from(hour.0) < sealed_hours && !gaps.as_ref().is_some_and(|gaps| gaps.contains(hour));
+                let is_late = u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour));
                 late += u64::from(is_late);
                 Pending { hour, is_late, value: *value }
             }));

@@ -24,8 +24,8 @@ pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
 pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS};
 pub use reads::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt, StoredHours,
-    StoredSummary,
+    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt,
+    StoredHours, StoredSummary,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use token::{Token, TokenError};

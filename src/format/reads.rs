@@ -22,6 +22,15 @@ pub struct HourSelection {
     pub hours_max: usize,
 }
 
+/// Which hours of an app have events, as far as one lookup tells.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FilledHours {
+    /// The hours that it tells about.
+    pub span: Range<Hour>,
+    /// All of them that have events, and maybe others. In no order.
+    pub hours: Vec<Hour>,
+}
+
 /// Selects apps.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppSelection {

@@ -2,7 +2,7 @@
 
 use crate::aggregate::{self, ProposeError};
 use crate::domain::{Acceptance, AppId, Expiry, Hour};
-use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
+use crate::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
 use crate::rollup::PartitionState;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -60,7 +60,7 @@ impl aggregate::Partition for LedPartition {
         self.state.expiry()
     }
 
-    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>> {
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {
         Ok(self.state.reader().hours_near(app, hour)?)
     }
 

@@ -14,7 +14,9 @@ use super::recent::Recent;
 use super::recent_row::RecentRow;
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::domain::{AppId, Hour, Rollup};
-use crate::format::{AppHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary};
+use crate::format::{
+    AppHours, Block, FilledHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary,
+};
 use cluster::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow, Range};
@@ -135,18 +137,23 @@ impl Reader {
         Ok(StoredApps { at, apps, has_more })
     }
 
-    /// Some hours in which the app has a rollup, in no order: at least the nearest ones before `hour` and from it on.
-    pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<Vec<Hour>, Error> {
+    /// Which hours of the app have a rollup, in a span that contains `hour` and takes one block to read.
+    pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<FilledHours, Error> {
         let (_, near) = self.consistently(
             |recent| recent.range(app, &ALL_HOURS).map(|(hour, _)| hour).collect(),
-            |generation, mut near: Vec<Hour>| {
+            |generation, mut hours: Vec<Hour>| {
                 let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
-                let mut stored = Vec::from_iter(blocks.before(app, Some(hour))?.map(|block| block.last()));
-                if let Some(block) = blocks.at(app, hour)? {
-                    stored.extend(blocks.unpack(app, &block)?.hours_from(Hour(0)).map(|(hour, _)| hour));
+                let after = |block: &Block| Hour(block.last().0.saturating_add(1));
+                let start = blocks.before(app, Some(hour))?.as_ref().map_or(Hour(0), after);
+                let Some(block) = blocks.at(app, hour)? else {
+                    return Ok(FilledHours { span: start..ALL_HOURS.end, hours });
+                };
+                for (hour, encoded) in blocks.unpack(app, &block)?.hours_from(start) {
+                    let is_erased = tombstones.cover(app, hour)
+                        && tombstones.hide(app, hour, &blocks.checked(app, hour, encoded.decode())?);
+                    hours.extend((!is_erased).then_some(hour));
                 }
-                near.extend(stored.into_iter().filter(|hour| !tombstones.cover(app, *hour)));
-                Ok(near)
+                Ok(FilledHours { span: start..after(&block), hours })
             },
         )?;
         Ok(near)

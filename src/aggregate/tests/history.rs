@@ -44,6 +44,23 @@ async fn what_comes_beside_or_after_an_import_is_late() {
     assert_eq!(late(&world, last).await, [(150, 1), (160, 100), (NOW - 5, 100)]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_import_that_overlaps_many_stored_hours_is_late_only_in_those() {
+    let world = world().await;
+    world.script.consumed_through(append(&world, (0..720).chain([NOW]), 1, 0)).await;
+    let expected: Vec<_> = (0..720).map(|hour| (hour, 1)).collect();
+    assert_eq!(late(&world, append(&world, 0..900, 1, 1)).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unsorted_import_fills_any_number_of_gaps() {
+    let world = world().await;
+    world.script.consumed_through(append(&world, (0..900).step_by(3).chain([NOW]), 1, 0)).await;
+    let shuffled = (0..900).map(|number| number * 7 % 900).filter(|hour| hour % 3 != 0);
+    world.script.consumed_through(append(&world, shuffled.clone(), 1, 1)).await;
+    assert_eq!(late(&world, append(&world, shuffled, 1, 2)).await, [], "also after the import itself has filled them");
+}
+
 /// A world whose tables are full after some twenty requests of one event, and whose checkpoints take ten seconds.
 async fn slow_world() -> World {
     let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));

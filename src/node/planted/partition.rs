@@ -2,7 +2,7 @@
 
 use crate::aggregate::{Partition, ProposeError};
 use crate::domain::{Acceptance, AppId, Hour};
-use crate::format::{Checkpoint, CheckpointAnswer, Consumed};
+use crate::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::planted::has;
@@ -53,7 +53,7 @@ impl Partition for Wrong {
         self.0.consumed()
     }
 
-    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<Vec<Hour>> {
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {
         self.0.stored_hours_near(app, hour)
     }
 

@@ -175,6 +175,23 @@ async fn quarantined_entries_lose_the_erased_events_and_keep_the_others() {
 }
 
 #[tokio::test]
+async fn beside_erased_hours_an_import_is_told_of_those_that_are_kept() {
+    let mut world = World::new();
+    world.push_events((0..250).map(|hour| (0, hour, 5)).collect());
+    world.checkpoint(&BTreeSet::new());
+    world.settle().await;
+    world.replicas[1].restart(Crash::PowerCut);
+    world.command(&Command::Erase(named("app 0", 0, 200)), Vec::new());
+    for asked in (0..=255).map(hour) {
+        let near = world.replicas[1].state.reader().hours_near(&app("app 0"), asked).unwrap();
+        assert!(near.span.contains(&asked));
+        for told in (0..=255).map(hour).filter(|told| near.span.contains(told)) {
+            assert_eq!(near.hours.contains(&told), (hour(200)..hour(250)).contains(&told), "{told:?} near {asked:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_checkpoint_with_events_before_a_command_is_refused() {
     let mut world = World::new();
     world.push_events(vec![(0, 1, 5)]);
