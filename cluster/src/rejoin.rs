@@ -9,7 +9,7 @@ use crate::ids::{GroupId, LogPosition, NodeId};
 use crate::membership::command::Standing;
 use crate::membership::join::{self, Answer, Ask};
 use crate::node::Node;
-use crate::raft::have_diverged;
+use crate::raft::{divergence, have_diverged};
 use crate::requests::RequestHandler;
 use crate::transport::Incarnation;
 use futures::future::join_all;
@@ -69,12 +69,11 @@ pub async fn ask_others(
         answers.members.extend(requests.callers());
         let missing: Vec<String> = answers.members.difference(&answers.settled).map(NodeId::to_string).collect();
         if !is_refused && begun.elapsed() >= if missing.is_empty() { wait_min } else { wait_max } {
-            if config.is_restored || is_copy {
-                answers
-                    .committed
-                    .into_values()
-                    .flatten()
-                    .try_for_each(|(group, at)| note_committed(node, group, at))?;
+            for (group, committed) in answers.committed.into_values().flatten() {
+                check_history(node, group, committed)?;
+                if config.is_restored || is_copy {
+                    node.context.committed_elsewhere.note(group, committed);
+                }
             }
             return Ok(());
         }
@@ -88,17 +87,14 @@ pub async fn ask_others(
     }
 }
 
-/// Notes what another node has committed. An error if it has gone on without what is committed here.
-fn note_committed(node: &Node, group: GroupId, other: LogPosition) -> Result<(), Error> {
+/// An error if another node has gone on without what is committed here. A directory that nobody has touched can be such a one, too: its
+/// node was away while the others were restored. If it began, it would refuse them as stale and so stop them.
+fn check_history(node: &Node, group: GroupId, other: LogPosition) -> Result<(), Error> {
     let log = node.context.log.group(group);
-    if log.state().committed.is_some_and(|own| have_diverged(own, other, log.position(other.offset))) {
-        return Err(Error::Stale(format!(
-            "group {group}: the other nodes have gone on from older backups than this one. Restore all nodes again and start this one \
-             first, or give its newer events up and start it with an empty directory and --join"
-        )));
+    match log.state().committed {
+        Some(own) if have_diverged(own, other, log.position(other.offset)) => Err(Error::Stale(divergence(group, own))),
+        _ => Ok(()),
     }
-    node.context.committed_elsewhere.note(group, other);
-    Ok(())
 }
 
 fn why_it_waits(is_restored: bool, is_copy: bool, missing: &str) -> String {

@@ -119,6 +119,10 @@ impl Handler for RequestHandler {
         self.incarnations.admit(node, incarnation, silent_for, lane == Some(Lane::Control)).map(Some)
     }
 
+    fn expects_incarnation(&self, node: NodeId) -> bool {
+        self.incarnations.knows(node)
+    }
+
     fn on_refused(&self, by: NodeId, why: IncarnationRefusal) {
         let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
         if let Err(reason) = self.note_refusal(node.id(), by, why) {

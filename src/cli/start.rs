@@ -137,6 +137,13 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
             config.data_dir
         ));
     }
+    if environment::birth(config.data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
+        tell(format_args!(
+            "warning: the file system of data_dir {} does not say when files were created, so this node cannot notice that it runs \
+             in an older copy; if you restore backups, set wait_for_all",
+            config.data_dir
+        ));
+    }
     let (stop, stopped) = tokio::sync::oneshot::channel();
     let shutdown = async {
         // A dropped sender means to stop, too.

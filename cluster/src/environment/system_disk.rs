@@ -92,9 +92,7 @@ impl Disk for SystemDisk {
     }
 
     fn birth(&self, path: &Path) -> io::Result<Option<u64>> {
-        let created = std::fs::metadata(self.root.join(path))?.created();
-        let since_epoch = created.ok().and_then(|created| created.duration_since(std::time::UNIX_EPOCH).ok());
-        Ok(since_epoch.and_then(|since_epoch| u64::try_from(since_epoch.as_nanos()).ok()))
+        birth(&self.root.join(path))
     }
 
     fn lock(&self) -> io::Result<()> {
@@ -106,6 +104,30 @@ impl Disk for SystemDisk {
         *lock(&self.lock) = Some(file);
         Ok(())
     }
+}
+
+/// When a file was created, in ns since 1970; `None` where the system does not say.
+///
+/// The standard library asks Linux for it only with glibc, and releases are built with musl.
+#[cfg(target_os = "linux")]
+pub fn birth(path: &Path) -> io::Result<Option<u64>> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+    let found = match statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME) {
+        Err(rustix::io::Errno::NOSYS) => return Ok(None),
+        found => found?,
+    };
+    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+    let seconds = u64::try_from(found.stx_btime.tv_sec).ok().filter(|_| is_known);
+    Ok(seconds.and_then(|seconds| seconds.checked_mul(1_000_000_000)?.checked_add(found.stx_btime.tv_nsec.into())))
+}
+
+/// When a file was created, in ns since 1970; `None` where the system does not say.
+#[cfg(not(target_os = "linux"))]
+#[allow(clippy::disallowed_methods, reason = "it does not depend on the C library here")]
+pub fn birth(path: &Path) -> io::Result<Option<u64>> {
+    let created = std::fs::metadata(path)?.created();
+    let since_epoch = created.ok().and_then(|created| created.duration_since(std::time::UNIX_EPOCH).ok());
+    Ok(since_epoch.and_then(|since_epoch| u64::try_from(since_epoch.as_nanos()).ok()))
 }
 
 /// Asks btrfs to write a file in place, as long as it is empty: with its usual copies, a full disk could not even take what overwrites old

@@ -149,6 +149,11 @@ impl Incarnations {
         lock(&self.known).get(&node).map_or(Ok(()), |known| known.check(next, silent_for))
     }
 
+    /// Whether any incarnation of a node was seen.
+    pub fn knows(&self, node: NodeId) -> bool {
+        lock(&self.known).contains_key(&node)
+    }
+
     /// Whether a node has open connections to this one.
     pub fn is_connected(&self, node: NodeId) -> bool {
         lock(&self.known).get(&node).is_some_and(|known| known.links.receiver_count() > 0)

@@ -49,7 +49,7 @@ mod suite;
 pub use context::GroupContext;
 pub use group::{Group, WriteError, Written};
 pub use log_store::READ_BYTES_MAX;
-pub use restored::{CommittedElsewhere, have_diverged};
+pub use restored::{CommittedElsewhere, divergence, have_diverged};
 pub use runtime::seed_consensus;
 pub use view::View;
 pub use wire::{KIND_BLANK, KIND_DATA, KIND_MEMBERS};

@@ -11,7 +11,7 @@ use super::confirmation::follows;
 use super::context::GroupContext;
 use super::incoming::Incoming;
 use super::network::APPENDS_IN_FLIGHT;
-use super::restored::{CommittedElsewhere, overwrites};
+use super::restored::{CommittedElsewhere, divergence, overwrites};
 use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
 use crate::envelope;
@@ -147,12 +147,12 @@ impl Server {
         if !sent.any(|sent| overwrites(position(sent), committed)) {
             return Ok(());
         }
-        let reason = format!(
-            "group {}: the other nodes have gone on without entry {committed}, which is committed here: they were restored from older \
-             backups. Restore all nodes again and start this one first, or give its newer events up and start it with an empty \
-             directory and --join",
-            self.group
-        );
+        // A deposed leader may well have such an entry, which was never committed. openraft refuses its request.
+        let own: Option<Ballot> = self.group_log.state().vote.as_deref().map(envelope::decode).transpose()?;
+        if own.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
+            return Ok(());
+        }
+        let reason = divergence(self.group, committed);
         self.environment.tasks.fail(reason.clone());
         Err(io::Error::other(reason))
     }

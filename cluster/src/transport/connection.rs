@@ -13,7 +13,7 @@ use super::calls::{CallLimits, Calls};
 use super::frame::{FailureReason, Frame, FrameError, FrameType, Payload, bytes_of};
 use super::handshake::{Hello, IncarnationFrame, Welcome, greet, tell_incarnation};
 use super::heard::Heard;
-use super::message::{CallError, IncarnationWatch, Lane, Pending, Request, Response};
+use super::message::{CallError, IncarnationRefusal, IncarnationWatch, Lane, Pending, Request, Response};
 use super::reader::{FrameReader, ReadError, Received};
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
@@ -233,7 +233,14 @@ impl Run {
         writer: &mut W,
     ) -> Result<Option<IncarnationWatch>, End> {
         let Connection { shared, to, .. } = &*self.connection;
-        let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else { return Ok(None) };
+        let refused = |why: IncarnationRefusal| End::Refused(format!("it is not taken for node {to}: {why}"));
+        let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else {
+            return if shared.handler.expects_incarnation(*to) {
+                Err(refused(IncarnationRefusal::Older))
+            } else {
+                Ok(None)
+            };
+        };
         let said = tell_incarnation(reader, writer, own.clone(), &shared.limits, &shared.counters)
             .await
             .map_err(End::Handshake)?;
@@ -242,7 +249,7 @@ impl Run {
         let verdict =
             IncarnationFrame { incarnation: own, refusal: met.as_ref().err().copied() }.frame(FrameType::Hello);
         let written = write_frames(writer, vec![verdict], shared.limits.handshake_timeout, &shared.counters).await;
-        let link = met.map_err(|why| End::Refused(format!("it is not taken for node {to}: {why}")))?;
+        let link = met.map_err(refused)?;
         if let Some(why) = said.refusal {
             shared.handler.on_refused(*to, why);
             return Err(End::Refused(format!(

@@ -42,6 +42,11 @@ pub trait Handler: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Whether a node is known to send its incarnation. A process that sends none in its name is an older copy of it, and is refused.
+    fn expects_incarnation(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Called when another node refuses this node's incarnation.
     fn on_refused(&self, _by: NodeId, _why: IncarnationRefusal) {}
 

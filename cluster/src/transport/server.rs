@@ -6,7 +6,7 @@
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
 use super::handshake::{Hello, IncarnationFrame, Verdict, Welcome, expect_hello, expect_incarnation};
 use super::heard::Heard;
-use super::message::{IncarnationWatch, Lane, Peer, Request};
+use super::message::{IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reader::{FrameReader, ReadError, Received};
 use super::reply::Outbox;
 use super::shared::{Shared, until_over, with_sources};
@@ -183,10 +183,21 @@ impl Server {
         writer: &mut W,
     ) -> Option<Option<IncarnationWatch>> {
         let Shared { handler, limits, counters, .. } = &*self.shared;
-        let (Hello::Node { identity, lane, .. }, Some(own)) = (hello, handler.incarnation()) else { return Some(None) };
-        if !hello.tells_incarnation() {
-            return Some(None);
-        }
+        let Hello::Node { identity, lane, .. } = hello else { return Some(None) };
+        let refuse = |why: IncarnationRefusal| {
+            counters.connections_refused.add(1);
+            self.log_once(format!("{identity:?} {why:?}"), || {
+                tracing::warn!(node = %identity.node, address, reason = %why, "connection refused");
+            });
+            None
+        };
+        let Some(own) = handler.incarnation().filter(|_| hello.tells_incarnation()) else {
+            return if handler.expects_incarnation(identity.node) {
+                refuse(IncarnationRefusal::Older)
+            } else {
+                Some(None)
+            };
+        };
         let said = match expect_incarnation(reader, FrameType::Hello, limits, counters).await {
             Ok(said) => said,
             Err(error) => {
@@ -204,13 +215,7 @@ impl Server {
                 let refusal = expect_incarnation(reader, FrameType::Hello, limits, counters).await.ok()?.refusal;
                 refusal.inspect(|why| handler.on_refused(identity.node, *why)).is_none().then_some(link)
             }
-            Err(why) => {
-                counters.connections_refused.add(1);
-                self.log_once(format!("{identity:?} {why:?}"), || {
-                    tracing::warn!(node = %identity.node, address, reason = %why, "connection refused");
-                });
-                None
-            }
+            Err(why) => refuse(why),
         }
     }
 

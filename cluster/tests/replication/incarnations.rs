@@ -148,6 +148,35 @@ fn backups_of_different_moments_go_on_together_when_that_is_said() {
 }
 
 #[test]
+fn a_node_that_was_away_while_the_others_were_restored_stops_and_they_go_on() {
+    let (mut places, nodes) = three_nodes();
+    nodes[0].append(0, 1).unwrap();
+    agree(&nodes.iter().collect::<Vec<_>>());
+    let backups = [0, 1].map(|index| {
+        let backup = tempfile::tempdir().unwrap();
+        copy(places[index].path(), backup.path());
+        backup
+    });
+    append_until_reported(&nodes[0]);
+    agree(&nodes.iter().collect::<Vec<_>>());
+    nodes.into_iter().for_each(Node::shut_down);
+    for (place, backup) in places.iter_mut().zip(&backups) {
+        std::fs::remove_dir_all(place.path()).unwrap();
+        copy(backup.path(), place.path());
+        place.configure = |config| config.is_restored = true;
+    }
+    let nodes = start_all(&places[..2]);
+    nodes[0].append(0, 1_000_000).unwrap();
+    agree(&[&nodes[0], &nodes[1]]);
+    // On a busy machine the others may take more than a second to answer.
+    places[2].configure = |config| config.wait_for_all = Duration::from_secs(60);
+    let refusal = refusal(&places[2]);
+    assert!(refusal.contains("acked events that they lack"), "{refusal}");
+    nodes[1].append(0, 1_000_001).unwrap();
+    agree(&[&nodes[0], &nodes[1]]);
+}
+
+#[test]
 fn a_clone_of_a_running_node_stops() {
     let (places, nodes) = three_nodes();
     nodes[0].append(0, 1).unwrap();

@@ -48,6 +48,17 @@ async fn answerer_refuses_even_where_the_caller_would_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_snapshot_from_before_a_node_was_updated_is_refused_both_ways() {
+    let network = Arc::new(MemoryNetwork::default());
+    let (mut one, mut snapshot) = (node(&network, 1).await, node(&network, UPDATED).await);
+    let error = one.send(UPDATED, request(1, "hello"), 1000).await.unwrap_err();
+    assert!(error.to_string().contains("is not taken for node"), "{error}");
+    snapshot.send(1, request(1, "hello"), 1000).await.unwrap_err();
+    assert!(one.transport.stats().connections_refused > 0);
+    assert!(one.arrived.try_recv().is_err() && snapshot.arrived.try_recv().is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_does_not_call_itself() {
     let (one, _two) = two().await;
     let error = one.send(1, request(1, "self"), 1000).await.unwrap_err();

@@ -26,6 +26,8 @@ use tokio::sync::mpsc;
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 pub const ALLOWED: u8 = 200;
+/// The others have seen this node with a build that sends its incarnation.
+pub const UPDATED: u64 = 77;
 
 /// Connects listeners and callers in this process.
 #[derive(Default)]
@@ -120,6 +122,10 @@ struct Desk(mpsc::UnboundedSender<Arrived>);
 impl Handler for Desk {
     fn accept(&self, from: Peer, request: Request, reply: Reply) {
         let _ = self.0.send(Arrived { from, request, reply });
+    }
+
+    fn expects_incarnation(&self, node: NodeId) -> bool {
+        node == NodeId(UPDATED)
     }
 
     fn serves_strangers(&self, kind: u8) -> bool {
