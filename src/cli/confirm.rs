@@ -47,6 +47,11 @@ impl Confirmation {
 /// Says what went, or would.
 pub fn tell_outcome(answer: &EraseAnswer) {
     tell(format_args!("{} {}", if answer.dry_run { "would erase" } else { "erased" }, amount(answer)));
+    tell_pending(answer);
+}
+
+/// Names the nodes that may still have what is erased.
+pub fn tell_pending(answer: &EraseAnswer) {
     for node in &answer.pending_nodes {
         tell(format_args!("node {node} has not confirmed it yet, and erases its copy when it has caught up"));
     }

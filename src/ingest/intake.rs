@@ -18,7 +18,7 @@ use super::batcher::{Batcher, Outcome};
 use super::body::{self, Body, DecompressError, Encoding};
 use super::buffers::{BufferPool, BuilderPool};
 use super::expired::Expired;
-use super::reason::Rejections;
+use super::reason::{Reason, Rejections};
 use super::request::{BatchTooLarge, PartitionEvents, Request};
 use crate::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Identity, ProducerId, Sequence, TimeLimits, Verdict};
 use crate::format::{Part, Token};
@@ -289,7 +289,7 @@ impl Delivery<'_> {
         let expiry = self.intake.shared.append.expiry();
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
         let mut identity = Identity { producer, sequence, body_hash, limits };
-        if let Some(expiry) = expiry.filter(|_| request.rejections.count > 0) {
+        if let Some(expiry) = expiry.as_ref().filter(|_| request.rejections.count > 0) {
             let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
             identity.limits.earliest = limits.earliest.max(kept_from);
         }
@@ -303,9 +303,14 @@ impl Delivery<'_> {
             // Lines that are still expired are left to the retention, so that they get its code again.
             let is_longer_now = identity.limits.earliest < first.earliest;
             let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
-            (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots).await?;
+            (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots.clone()).await?;
             identity.limits = first;
             events = request.take(home).events;
+        }
+        if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
+            // Under a longer retention a retry has events for partitions that get none now. They must know the sequence by then, or they
+            // would count lines that the client was told to send anew.
+            request.include(slots.iter().copied().filter(|partition| *partition != home).collect());
         }
         let mut receipt = Receipt::default();
         receipt.add(home, events, outcome)?;

@@ -136,6 +136,11 @@ pub struct Rejections {
 }
 
 impl Rejections {
+    /// Whether a line may have been refused for this reason: it is listed so, or not all are listed.
+    pub fn may_have(&self, reason: Reason) -> bool {
+        self.count > self.listed.len() as u64 || self.listed.iter().any(|(_, listed)| *listed == reason)
+    }
+
     /// Adds a refused line.
     pub fn add(&mut self, line: u64, reason: Reason) {
         self.count += 1;

@@ -9,6 +9,7 @@ use crate::domain::{EventTime, TimeLimits, slot_of};
 use crate::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
 use bytes::Bytes;
 use cluster::PartitionId;
+use std::collections::BTreeSet;
 
 /// The events of one request that go to one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub struct PartitionEvents {
 /// The events and the refused lines of one request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Request {
-    /// Ascending by partition, without partitions that get no events.
+    /// Ascending by partition. Reading leaves out partitions that get no events.
     pub partitions: Vec<PartitionEvents>,
     /// The lines that were refused.
     pub rejections: Rejections,
@@ -34,6 +35,13 @@ impl Request {
     /// The time of its oldest event.
     pub fn oldest(&self) -> Option<EventTime> {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
+    }
+
+    /// Gives each of these partitions a part, without events if it has none.
+    pub fn include(&mut self, partitions: BTreeSet<PartitionId>) {
+        let included: Vec<_> = partitions.into_iter().map(|partition| self.take(partition)).collect();
+        self.partitions.extend(included);
+        self.partitions.sort_unstable_by_key(|part| part.partition);
     }
 
     /// Removes and returns the events of one partition; there may be none.

@@ -57,6 +57,7 @@ impl Commands {
         identity: Option<Identity>,
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
+        let is_expiry = matches!(command.selection(), Selection::Expired(_));
         let (offset, is_repeat) = self.append(partition, command, identity).await?;
         let (question, deadline) = (Question { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
         let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
@@ -66,6 +67,10 @@ impl Commands {
         outcome.token.add(partition, offset);
         if erases && erased.hours > 0 {
             tracing::info!(%partition, %offset, erased.apps, erased.hours, erased.events, is_repeat, "hours erased");
+        }
+        // Also if nothing was left to erase: a replica may still have what an earlier erasure took. Expiry comes every hour, and nobody
+        // waits.
+        if erases && (erased.hours > 0 || !is_expiry) {
             outcome.pending_nodes.extend(self.pending_nodes(partition, offset).await);
         }
         Ok(outcome)

@@ -34,7 +34,7 @@ fn advised<'a>(told: &'a str, flag: &str) -> &'a str {
 
 #[test]
 fn an_erasure_takes_what_came_before_it_once_and_no_node_shows_it_again() {
-    let cluster = three();
+    let mut cluster = three();
     let nodes = &cluster.nodes;
     nodes[0].post_surely("p", 1, &(event("shop", T, "1") + &event("shop", "2026-03-01T11:00:00Z", "1")));
     cluster.wait_identical();
@@ -63,6 +63,12 @@ fn an_erasure_takes_what_came_before_it_once_and_no_node_shows_it_again() {
         digests["partitions"].as_array().unwrap().iter().filter_map(|one| one["erased"].as_u64()).sum::<u64>(),
         1
     );
+
+    cluster.nodes[2].signal("KILL");
+    for key in ["erases", "finds-nothing"] {
+        let pending = &delete(&cluster.nodes[0], "/v1/apps/shop", key).body["pending_nodes"];
+        assert_ne!(pending, &json!([]), "{key}");
+    }
 }
 
 #[test]
@@ -131,6 +137,51 @@ fn following_the_advice_of_send_gives_the_right_count() {
 }
 
 #[test]
+fn any_number_of_lines_is_mended_without_touching_the_events_of_others() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("events.ndjson"));
+    let lines = |second| (event("shop", T, "1") + &event("shop", T, second)).repeat(101);
+    node.post_surely("p", 1, &event("shop", T, "9"));
+    std::fs::write(&file, lines("-2")).unwrap();
+    let (_, first) = run(node, &format!("send {}", file.display()));
+    let (_, listed) = run(node, advised(&first, "--rejects"));
+    assert_eq!(count(node, "shop"), 102);
+    std::fs::write(&file, lines("2")).unwrap();
+    for _ in 0..2 {
+        assert_eq!((run(node, advised(&listed, "--lines")).0, count(node, "shop")), (0, 203));
+    }
+}
+
+#[test]
+fn an_import_with_a_line_from_the_future_is_taken_back_and_nothing_else() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("events.ndjson"));
+    std::fs::write(&file, event("shop", T, "1") + &event("shop", "2200-01-01T00:00:00Z", "1")).unwrap();
+    let send = format!("send {} --again", file.display());
+    let take_back = format!("{} --yes", advised(&run(node, &send).1, "--file"));
+    assert_eq!((run(node, &take_back).0, count(node, "shop")), (0, 0));
+    run(node, &send);
+    node.post_surely("p", 1, &event("shop", T, "9"));
+    assert_eq!((run(node, &take_back).0, count(node, "shop")), (1, 2), "as many as the file has, but one is another's");
+}
+
+#[test]
+fn a_longer_retention_lets_no_partition_count_a_repeated_file() {
+    let cluster = single(&["--partitions", "3"]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("events.ndjson"));
+    let apps: Vec<String> = (0..12).map(|number| format!("staging-{number}")).collect();
+    let expired: String = apps.iter().map(|app| event(app, T, "1")).collect();
+    std::fs::write(&file, event("audit", "2026-01-01T00:00:00Z", "1") + &expired).unwrap();
+    let send = format!("send {}", file.display());
+    assert_eq!(run(node, "settings --retention 1d --prefix staging- --yes").0, 0);
+    let (_, told) = run(node, &send);
+    assert_eq!(run(node, "settings --retention forever --prefix staging-").0, 0);
+    assert_eq!(run(node, advised(&told, "--lines")).0, 0);
+    run(node, &send);
+    assert_eq!(apps.iter().map(|app| count(node, app)).collect::<Vec<_>>(), [1; 12]);
+}
+
+#[test]
 fn hours_expire_by_the_longest_prefix_and_stay_away() {
     let mut cluster = single(&[]);
     let (file, node) = (cluster.directory.path().join("events.ndjson"), &mut cluster.nodes[0]);
@@ -159,6 +210,9 @@ fn hours_expire_by_the_longest_prefix_and_stay_away() {
     let stale = json!({"retention": "1h", "retention_by_prefix": {}, "revision": 1}).to_string();
     let refused = request(&node.http, "PUT", "/v1/settings", &[("Content-Type", "application/json")], stale.as_bytes());
     assert_eq!(refused.unwrap().refusal(), (409, "settings_changed"));
+    let keyed = [("Content-Type", "application/json"), ("Idempotency-Key", "k")];
+    let blind = request(&node.http, "PUT", "/v1/settings", &keyed, br#"{"retention":"1h","retention_by_prefix":{}}"#);
+    assert_eq!(blind.unwrap().refusal(), (400, "bad_parameter"), "its repeat could undo a later change");
     assert_eq!(run(node, "settings --retention forever").0, 0);
     assert_eq!(old()["rejected"], 1, "a retry is not told that a refused line counts");
     node.post_surely("p", 2, &both);

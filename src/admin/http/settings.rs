@@ -27,7 +27,7 @@ pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Sett
 #[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Settings,
     params(
         ("dry_run" = Option<bool>, Query, description = "Change nothing, and count what would expire"),
-        ("Idempotency-Key" = Option<String>, Header, description = "A repeat with the same key gets the same numbers")
+        ("Idempotency-Key" = Option<String>, Header, description = "A repeat with it gets the same numbers. Needs `revision`")
     ),
     responses(
         (status = 200, description = "All partitions go by them", body = SettingsChange),
@@ -45,6 +45,12 @@ pub(super) async fn change_settings(
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     let wanted: Settings = commands::json(&headers, body).await?;
+    if key.is_some() && wanted.revision.is_none() && !dry_run {
+        // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
+        let why =
+            "is needed beside an Idempotency-Key, so that a repeat undoes no later change: GET /v1/settings has it";
+        return Err(Problem::bad_parameter("revision", why));
+    }
     let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
     if !dry_run {
         expiry.revision = eraser.set_retention(&expiry.retention, wanted.revision).await?;

@@ -2,7 +2,7 @@
 
 mod file;
 
-use super::confirm::{Confirmation, new_key, tell_outcome};
+use super::confirm::{Confirmation, new_key, tell_outcome, tell_pending};
 use super::connection::Connection;
 use super::failure::{Exit, Failure, Outcome};
 use super::output::{self, Format, Output, Table, json};
@@ -44,6 +44,9 @@ pub struct Arguments {
     /// With --file: also if these hours have more or fewer events than the file
     #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
     force: bool,
+    /// With --file: how many of its events counted, if some were refused for their time; send says so [default: all]
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
+    events: Option<u64>,
     /// The start of the first hour: 2026-11-22, 2026-11-22T20 or RFC 3339 [default: the beginning]
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
@@ -69,7 +72,7 @@ enum Request {
 pub async fn run(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     let (requests, file_events) = arguments.requests()?;
-    let expected = file_events.filter(|_| !arguments.force);
+    let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
         let found = send(&client, &requests, true, confirmation).await?;
         if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
@@ -90,7 +93,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 
 fn not_the_files(file: u64, found: u64) -> String {
     format!(
-        "nothing was erased: the file has {file} events, but its hours have {found}. Some lines were rejected, it was counted twice, \
+        "nothing was erased: {file} events of the file were expected, but its hours have {found}. Another number of its lines \
+         counted (--events says how many), it was counted twice, \
          or others have sent events for the same apps and hours, which cannot be told from its own. --force erases all {found}"
     )
 }
@@ -135,6 +139,7 @@ impl Arguments {
             Format::Table => {}
         }
         if answer.events == 0 {
+            tell_pending(answer);
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
             let hint = if has_star { "; * is no wildcard: give --prefix what the names begin with" } else { "" };
             return Err(Failure::new(Exit::NotFound, format!("there are no such events{hint}")));

@@ -1,7 +1,6 @@
 //! What `hourmark send` says at its end: how to take the import back, and how to count lines once they are mended.
 
 use super::ledger::Totals;
-use super::lines::Lines;
 use crate::cli::process::quoted;
 use std::path::Path;
 
@@ -14,11 +13,17 @@ pub struct Run<'a> {
     pub file: Option<&'a Path>,
     /// The `--server` flags of another command.
     pub servers: String,
-    /// Whether lines or bodies were left out.
-    pub is_partial: bool,
+    /// The flags with which the same input is sent in the same requests, and so counts nothing twice.
+    pub same_requests: String,
+    /// Whether `--lines` left lines out.
+    pub is_selected: bool,
+    /// Whether an earlier run has sent the first bodies, of which `totals` and `refused` know nothing.
+    pub is_resumed: bool,
     pub totals: &'a Totals,
-    /// `None` if they are too many, or not all known.
-    pub refused: Option<&'a Lines>,
+    /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
+    pub refused: Option<String>,
+    /// Whether the clock or the retention has refused a line.
+    pub is_any_refused_for_time: bool,
 }
 
 impl Run<'_> {
@@ -30,29 +35,34 @@ impl Run<'_> {
             None => ("(the input) | ", "-".to_owned(), " --yes"),
         };
         let send = format!("{pipe}hourmark send {file}{}", self.servers);
+        let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
             advice.push("These events were sent before, and are not counted twice.".to_owned());
-            advice.extend((!self.is_partial).then(|| format!("If all of them were erased since:\n  {send} --again")));
+            advice.extend((!is_partial).then(|| format!("If all of them were erased since:\n  {send} --again")));
         }
-        if accepted + duplicate > 0 && !self.is_partial {
-            advice
-                .push(format!("To take this import back:\n  {pipe}hourmark erase --file {file}{yes}{}", self.servers));
+        if counted > 0 && !self.is_selected {
+            // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
+            let is_needed = self.is_any_refused_for_time && !self.is_resumed;
+            let events = if is_needed { format!(" --events {counted}") } else { String::new() };
+            let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.servers);
+            advice.push(format!("To take this import back:\n  {erase}"));
         }
-        // The cluster judges a file that it knows as it did the first time, also if only the retention has changed.
-        let again = if self.is_partial { " --again" } else { "" };
+        // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
+        let again = if self.is_selected && self.is_any_refused_for_time { " --again" } else { "" };
         let warning = "Sending all of it after a change would count the other lines twice.";
-        advice.extend(match self.refused {
+        advice.extend(match &self.refused {
             _ if rejected == 0 => None,
-            _ if accepted + duplicate == 0 && !self.is_partial => {
-                self.file.map(|_| format!("Once the cause is mended:\n  {send} --again"))
-            }
+            _ if counted == 0 && !is_partial => self.file.map(|_| format!("Once the cause is mended:\n  {send} --again")),
             Some(lines) => Some(format!(
                 "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
             )),
-            None => {
-                Some(format!("{warning} Take the import back first, mend the rejected lines, then:\n  {send} --again"))
-            }
+            None => Some(format!(
+                "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {} \
+                 --rejects {}",
+                self.same_requests,
+                quoted(&self.file.map_or("rejected.ndjson".to_owned(), |file| format!("{}.rejected", file.display()))),
+            )),
         });
         advice
     }

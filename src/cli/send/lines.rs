@@ -1,11 +1,14 @@
-//! Sets of line numbers, as `--lines` takes them: `3,17-20`.
+//! Sets of line numbers, as `--lines` takes them: `3,17-20`, or `@FILE` for those in a file that `--rejects` wrote.
 
 use super::chunk::{Body, Piece};
+use hourmark::client::LineError;
 use std::fmt;
+use std::fs::File;
+use std::io::{self, BufReader};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// Numbers of lines, from 1.
+/// Numbers of lines, from 1. The runs are ascending, and no two touch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lines(Vec<RangeInclusive<u64>>);
 
@@ -18,6 +21,23 @@ impl Lines {
         }
     }
 
+    fn of(mut runs: Vec<RangeInclusive<u64>>) -> Lines {
+        runs.sort_unstable_by_key(|run| *run.start());
+        runs.dedup_by(|next, last| {
+            let touches = *next.start() <= last.end().saturating_add(1);
+            if touches {
+                *last = *last.start()..=*last.end().max(next.end());
+            }
+            touches
+        });
+        Lines(runs)
+    }
+
+    fn of_rejects(path: &str) -> io::Result<Lines> {
+        let errors = serde_json::Deserializer::from_reader(BufReader::new(File::open(path)?)).into_iter::<LineError>();
+        Ok(Lines::of(errors.map(|error| error.map(|error| error.line..=error.line)).collect::<Result<_, _>>()?))
+    }
+
     /// How many numbers and ranges it takes to write them.
     pub fn runs(&self) -> usize {
         self.0.len()
@@ -25,7 +45,9 @@ impl Lines {
 
     /// The piece with all other lines left blank, so that these keep their numbers; `None` if it has none of them.
     pub fn select(&self, piece: Piece) -> Option<Piece> {
-        let has = |line| self.0.iter().any(|run| run.contains(&line));
+        let has = |line: u64| {
+            self.0.get(self.0.partition_point(|run| *run.end() < line)).is_some_and(|run| run.contains(&line))
+        };
         let body = match piece {
             Piece::TooLong(line) => return has(line).then_some(piece),
             Piece::Body(body) => body,
@@ -37,15 +59,22 @@ impl Lines {
 }
 
 impl FromStr for Lines {
-    type Err = &'static str;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Lines, &'static str> {
+    fn from_str(text: &str) -> Result<Lines, String> {
+        if let Some(path) = text.strip_prefix('@') {
+            return Lines::of_rejects(path).map_err(|error| format!("reading it as a file of --rejects: {error}"));
+        }
         let run = |text: &str| {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some(first.trim().parse().ok()?..=last.trim().parse().ok()?)
                 .filter(|run| !run.is_empty() && *run.start() > 0)
         };
-        text.split(',').map(run).collect::<Option<_>>().map(Lines).ok_or("write them like 3,17-20")
+        text.split(',')
+            .map(run)
+            .collect::<Option<_>>()
+            .map(Lines::of)
+            .ok_or_else(|| "write them like 3,17-20".to_owned())
     }
 }
 
@@ -68,7 +97,8 @@ mod tests {
         let mut lines = Lines::default();
         [2, 4, 5].into_iter().for_each(|line| lines.push(line));
         assert_eq!((lines.to_string().as_str(), "2,4-5".parse()), ("2,4-5", Ok(lines.clone())));
-        assert!(["", "0", "5-4", "a"].iter().all(|text| text.parse::<Lines>().is_err()));
+        assert_eq!("5,2,4-5,4".parse(), Ok(lines.clone()));
+        assert!(["", "0", "@", "5-4", "a"].iter().all(|text| text.parse::<Lines>().is_err()));
         let body = |text: &'static str, first_line| Piece::Body(Body { bytes: text.into(), first_line, lines: 3 });
         assert_eq!(lines.select(body("b\r\nc\nd", 2)), Some(body("b\r\n\nd", 2)));
         assert_eq!(lines.select(body("f\ng\nh", 6)), None);

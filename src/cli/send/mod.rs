@@ -23,7 +23,7 @@ use super::body_format::BodyFormat;
 use super::connection::{Connection, timeout};
 use super::failure::{Exit, Failure, Outcome};
 use super::output::{self, Output};
-use super::process::tell;
+use super::process::{quoted, tell};
 use super::signals::Signals;
 use bytes::Bytes;
 use chunk::{Body, LINES_MAX};
@@ -101,7 +101,7 @@ pub struct Arguments {
     /// Count the file even if it was sent before, as after it was erased
     #[arg(long, conflicts_with = "producer")]
     again: bool,
-    /// Send only these lines, such as 3,17-20, once they are mended
+    /// Send only these lines, such as 3,17-20, once they are mended; @FILE: those that --rejects wrote there
     #[arg(long, value_name = "NUMBERS")]
     lines: Option<Lines>,
 }
@@ -165,7 +165,10 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let flow = Flow { sender: &sender, arguments, input: &name, is_of_content };
     let failure = flow.run(source, &mut ledger, &mut report).await.err();
     report.refused(&ledger.remaining())?;
-    let refused = report.refused_lines().filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0);
+    let in_file = arguments.rejects.as_ref().map(|path| quoted(&format!("@{}", path.display())));
+    let refused = report.refused_lines().map(|lines| lines.to_string()).or(in_file);
+    let refused = refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0);
+    let (is_any_refused_for_time, same_requests) = (report.is_any_refused_for_time(), flow.same_requests(None));
     output::print(&report.finish(&ledger, &sender.producer, arguments.output.format())?)?;
     if let Some(failure) = failure {
         if !failure.message.ends_with(SENT_BEFORE) {
@@ -181,15 +184,24 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         // A refusal means that it is used already.
         let _ = Sender { producer, ..sender }.request(0, Bytes::new()).await;
     }
-    let (servers, is_partial) = (arguments.connection.flags(), arguments.lines.is_some() || arguments.resume_at > 0);
-    let run = advice::Run { file, servers, is_partial, totals: &ledger.totals, refused: refused.as_ref() };
+    let run = advice::Run {
+        file,
+        servers: arguments.connection.flags(),
+        same_requests,
+        is_selected: arguments.lines.is_some(),
+        is_resumed: arguments.resume_at > 0,
+        totals: &ledger.totals,
+        refused,
+        is_any_refused_for_time,
+    };
     run.advice().into_iter().for_each(tell);
     if ledger.totals.rejected > 0 { Err(Failure::reported(Exit::Failed)) } else { Ok(()) }
 }
 
 /// What a refused sequence means if the producer comes from the file's content.
-const SENT_BEFORE: &str =
-    "\nThis file was sent before, at least in part, and is not counted twice. To count it anew: --again";
+const SENT_BEFORE: &str = "\nThis file was sent before, at least in part, and is not counted twice. To complete a run that failed, \
+    repeat its --format and --body-bytes. --again counts all of it once more: first take back what has counted, with \
+    `hourmark erase --file`";
 
 /// The producer by which the cluster recognises a file that this user sends again.
 fn producer_of(file: &Path) -> io::Result<String> {
@@ -419,14 +431,16 @@ impl Flow<'_> {
 
     /// Says how to continue after a failure without counting anything twice.
     fn how_to_continue(&self, ledger: &Ledger) -> String {
+        let flags = self.same_requests(Some(ledger.first_open()));
+        format!("To go on without counting anything twice, send the same input again with\n  {flags}")
+    }
+
+    /// The flags with which the same input makes the same requests, from a body on.
+    fn same_requests(&self, resume_at: Option<u64>) -> String {
         let format = if self.arguments.body_format == BodyFormat::Binary { " --format binary" } else { "" };
         let lines = self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {lines}"));
-        format!(
-            "To go on without counting anything twice, send the same input again with\n  --producer {} --resume-at {} \
-             --body-bytes {}{format}{lines}",
-            self.sender.producer,
-            ledger.first_open(),
-            self.arguments.body_bytes
-        )
+        let resume = resume_at.map_or(String::new(), |body| format!(" --resume-at {body}"));
+        let producer = quoted(&self.sender.producer);
+        format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.arguments.body_bytes)
     }
 }

@@ -7,6 +7,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Format, Table, json};
 use crate::cli::process::tell;
 use hourmark::client::LineError;
+use hourmark::ingest::Reason;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use std::fs::File;
@@ -18,6 +19,9 @@ use tokio::time::Instant;
 /// How many refused lines are shown on a terminal; more would push everything else off the screen.
 const SHOWN_MAX: u64 = 20;
 
+/// Why a well-formed event is refused by a node's clock or the retention.
+const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOfRange, Reason::Expired];
+
 /// Prints progress and refused lines.
 pub struct Report {
     bar: ProgressBar,
@@ -25,6 +29,7 @@ pub struct Report {
     rejects: Rejects,
     /// `None` once they are too many.
     refused: Option<Lines>,
+    is_any_refused_for_time: bool,
 }
 
 /// Where refused lines go.
@@ -60,7 +65,13 @@ impl Report {
             None => Rejects::Stderr { shown: 0, is_terminal },
         };
         let bar = if is_terminal { bar(length) } else { ProgressBar::hidden() };
-        Ok(Report { bar, started: Instant::now(), rejects, refused: Some(Lines::default()) })
+        Ok(Report {
+            bar,
+            started: Instant::now(),
+            rejects,
+            refused: Some(Lines::default()),
+            is_any_refused_for_time: false,
+        })
     }
 
     /// Shows the progress; `position`: bytes of the input that were sent.
@@ -76,6 +87,7 @@ impl Report {
         for error in errors {
             self.refused.iter_mut().for_each(|lines| lines.push(error.line));
             self.refused.take_if(|lines| lines.runs() > RUNS_MAX);
+            self.is_any_refused_for_time |= FOR_TIME.iter().any(|reason| reason.code() == error.code);
             match &mut self.rejects {
                 Rejects::File(file) => {
                     let line = serde_json::to_string(error).expect("numbers and texts are always JSON");
@@ -96,6 +108,11 @@ impl Report {
     /// The numbers of the refused lines, unless they are too many.
     pub fn refused_lines(&self) -> Option<Lines> {
         self.refused.clone()
+    }
+
+    /// Whether a line was refused that may count, unchanged, at another time.
+    pub fn is_any_refused_for_time(&self) -> bool {
+        self.is_any_refused_for_time
     }
 
     /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.
