@@ -42,7 +42,8 @@ pub trait Partition: Send + Sync + 'static {
         Expiry::default()
     }
 
-    /// Which hours of the app have a stored rollup, in a span that contains `hour`. May read the disk.
+    /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the
+    /// disk.
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours>;
 
     /// Whether that may block for milliseconds now.

@@ -167,12 +167,17 @@ impl Partition for Script {
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> std::io::Result<FilledHours> {
-        // As the store, which tells about one block at a time.
-        let span = Hour(hour.0 / 32 * 32)..Hour(hour.0 / 32 * 32 + 32);
-        let state = lock(&self.state);
-        let found = state.rollups.keys().filter(|(of, hour)| of == app && span.contains(hour));
-        let hours = found.map(|(_, hour)| *hour).collect();
-        Ok(FilledHours { span, hours })
+        // As the store, which tells about one block at a time, and the empty hours before it.
+        let all: Vec<_> = lock(&self.state).rollups.keys().filter(|(of, _)| of == app).map(|(_, hour)| *hour).collect();
+        let mut start = Hour(0);
+        for block in all.chunks(32) {
+            let end = Hour(block[block.len() - 1].0 + 1);
+            if hour < end {
+                return Ok(FilledHours { span: start..end, hours: block.to_vec() });
+            }
+            start = end;
+        }
+        Ok(FilledHours { span: start..Hour(u32::MAX), hours: Vec::new() })
     }
 
     fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
