@@ -87,12 +87,14 @@ pub async fn ask_others(
     }
 }
 
-/// An error if another node has gone on without what is committed here. A directory that nobody has touched can be such a one, too: its
-/// node was away while the others were restored. If it began, it would refuse them as stale and so stop them.
+/// An error if another node has gone on without what is committed here. That can happen to a directory that nobody has touched,
+/// too: its node was away while the others were restored.
 fn check_history(node: &Node, group: GroupId, other: LogPosition) -> Result<(), Error> {
     let log = node.context.log.group(group);
     match log.state().committed {
-        Some(own) if have_diverged(own, other, log.position(other.offset)) => Err(Error::Stale(divergence(group, own))),
+        Some(own) if have_diverged(own, other, log.position(other.offset)) => Err(Error::Stale(divergence(&format!(
+            "group {group} has gone on without entry {own}, which is committed here"
+        )))),
         _ => Ok(()),
     }
 }
@@ -131,7 +133,15 @@ impl Answers {
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {
                 // Those that have agreed are asked again, because they may have learned where the others are, or that one has left.
-                Ok((other, Answer::MayRejoin { nodes, committed })) => {
+                Ok((other, Answer::MayRejoin { nodes, committed, restored })) => {
+                    // If this node began, it would refuse the other as stale, and so stop what the operator has chosen. Positions cannot
+                    // tell: both histories may have the same terms and leaders.
+                    if restored.is_some_and(|restored| node.incarnations.is_older(other.node, &restored)) {
+                        return Err(Error::Stale(divergence(&format!(
+                            "node {} has gone back behind what is known here",
+                            other.node
+                        ))));
+                    }
                     self.committed.insert(other.node, committed);
                     node.machine.note_address(other.node, address);
                     self.settled.insert(other.node);

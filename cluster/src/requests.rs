@@ -74,7 +74,8 @@ impl RequestHandler {
         }
         Err(format!(
             "node {by} does not talk to this process: {why}. Two processes must not run as node {own}, nor one with an older copy of \
-             its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node"
+             its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node. If it was \
+             restored on purpose while node {by} was away, keep it: stop node {by} instead, and start that one with an empty directory"
         ))
     }
 
@@ -92,7 +93,7 @@ impl RequestHandler {
 impl Handler for RequestHandler {
     fn accept(&self, from: Peer, request: Request, reply: Reply) {
         if let Some(node) = self.node.get().and_then(Weak::upgrade) {
-            accept(&node, from, request, reply);
+            accept(&node, self.incarnation.get(), from, request, reply);
         }
     }
 
@@ -149,10 +150,10 @@ impl Directory for RequestHandler {
 
 /// Answers a request, or gives it to the part of the node that does. A reply that is dropped tells the sender that there will be no
 /// answer.
-fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
+fn accept(node: &Arc<Node>, own: Option<&Incarnation>, from: Peer, request: Request, reply: Reply) {
     let tasks = &node.environment().tasks;
     match (request.kind, from) {
-        (message::JOIN, _) => drop(tasks.spawn("join", answer_join(node.clone(), request, reply))),
+        (message::JOIN, _) => drop(tasks.spawn("join", answer_join(node.clone(), own.cloned(), request, reply))),
         (_, Peer::Stranger) => {}
         (message::FORWARD | message::CALL, _) => {
             tasks.spawn("forward", node.clone().serve_forwarded(request, reply));
@@ -189,7 +190,7 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
 }
 
 /// Has the metadata group decide on a node that wants to enter, or that has moved.
-async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
+async fn answer_join(node: Arc<Node>, own: Option<Incarnation>, request: Request, reply: Reply) {
     let Ok(ask) = envelope::decode::<Ask>(&request.header) else { return };
     let is_moved = match &ask {
         Ask::Enter { node: new, .. } => {
@@ -210,7 +211,7 @@ async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
             return envelope::answer(reply, &Answer::Nodes(reached.collect()));
         }
         Ask::Rejoin { cluster, id, address, incarnation } if *cluster == node.cluster && *id != node.id() => {
-            return envelope::answer(reply, &answer_rejoin(&node, *id, address, incarnation));
+            return envelope::answer(reply, &answer_rejoin(&node, own, *id, address, incarnation));
         }
         // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
         Ask::Announce { id, .. } if *id == node.id() || node.incarnations.is_connected(*id) => {
@@ -239,8 +240,14 @@ async fn answer_join(node: Arc<Node>, request: Request, reply: Reply) {
     envelope::answer(reply, &answer);
 }
 
-/// Says whether a node that starts may begin an incarnation.
-fn answer_rejoin(node: &Node, id: NodeId, address: &str, incarnation: &Incarnation) -> Answer {
+/// Says whether a node that starts may begin an incarnation. `own`: this node's, if it has begun.
+fn answer_rejoin(
+    node: &Node,
+    own: Option<Incarnation>,
+    id: NodeId,
+    address: &str,
+    incarnation: &Incarnation,
+) -> Answer {
     let silent_for = node.transport().last_heard(id).map(|last| last.elapsed());
     if let Err(why) = node.incarnations.check(id, incarnation, silent_for) {
         return Answer::MayNotRejoin(why);
@@ -248,7 +255,8 @@ fn answer_rejoin(node: &Node, id: NodeId, address: &str, incarnation: &Incarnati
     node.machine.note_address(id, address);
     let log = &node.context.log;
     let committed = log.groups().into_iter().filter_map(|group| Some((group, log.group(group).state().committed?)));
-    Answer::MayRejoin { nodes: node.known_nodes(), committed: committed.collect() }
+    let restored = own.filter(|_| node.config().is_restored);
+    Answer::MayRejoin { nodes: node.known_nodes(), committed: committed.collect(), restored }
 }
 
 /// Gives a chunk of a partition's state to a node that has lost its own.

@@ -149,6 +149,13 @@ impl Incarnations {
         lock(&self.known).get(&node).map_or(Ok(()), |known| known.check(next, silent_for))
     }
 
+    /// Whether an incarnation that has begun is of an older directory than was seen of its node.
+    pub fn is_older(&self, node: NodeId, begun: &Incarnation) -> bool {
+        lock(&self.known).get(&node).is_some_and(|known| {
+            known.incarnation != (begun.number, begun.key) && known.check(begun, None) == Err(IncarnationRefusal::Older)
+        })
+    }
+
     /// Whether any incarnation of a node was seen.
     pub fn knows(&self, node: NodeId) -> bool {
         lock(&self.known).contains_key(&node)
@@ -192,6 +199,16 @@ mod tests {
             IncarnationRefusal::Older,
             "it was only paused"
         );
+    }
+
+    #[test]
+    fn a_running_incarnation_is_older_only_if_it_neither_is_the_known_one_nor_descends_from_it() {
+        let incarnations = Incarnations::default();
+        assert!(!incarnations.is_older(NODE, &incarnation(1, 7, 0)), "nothing is known");
+        let _link = incarnations.admit(NODE, incarnation(4, 7, 100), None, true).unwrap();
+        incarnations.note_log(NODE, 150);
+        let begun = [incarnation(4, 7, 100), incarnation(5, 8, 150), incarnation(5, 8, 149), incarnation(4, 9, 900)];
+        assert_eq!(begun.map(|begun| incarnations.is_older(NODE, &begun)), [false, false, true, true]);
     }
 
     #[test]

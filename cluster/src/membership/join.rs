@@ -41,8 +41,13 @@ pub enum Answer {
     Refused,
     /// The node that answers belongs to no cluster either.
     New(NewNode),
-    /// Nothing is known against that incarnation. With all nodes and where they were last heard of, and what the member has committed.
-    MayRejoin { nodes: Vec<(NodeId, Standing, String)>, committed: Vec<(GroupId, LogPosition)> },
+    /// Nothing is known against that incarnation. With all nodes and where they were last heard of, what the member has committed, and its
+    /// own incarnation if it was started with `--restored`.
+    MayRejoin {
+        nodes: Vec<(NodeId, Standing, String)>,
+        committed: Vec<(GroupId, LogPosition)>,
+        restored: Option<Incarnation>,
+    },
     /// That incarnation would be refused.
     MayNotRejoin(IncarnationRefusal),
     /// The nodes that the member reaches, and where.

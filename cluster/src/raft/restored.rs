@@ -41,12 +41,12 @@ pub fn have_diverged(own: LogPosition, other: LogPosition, own_there: Option<Log
     differ || overwrites(own, other) || overwrites(other, own)
 }
 
-/// Says to the operator that other nodes have gone on without `committed`.
-pub fn divergence(group: GroupId, committed: LogPosition) -> String {
+/// Tells the operator that other nodes have gone on from an earlier state than this one's; `sign`: how that shows.
+pub fn divergence(sign: &str) -> String {
     format!(
-        "group {group}: other nodes have gone on without entry {committed}, which is committed here: at least one of them was restored \
-         from an older backup or snapshot. This directory has acked events that they lack, so keep a copy of it. To go on from it, \
-         restore all nodes again and start this one first; to go on from theirs, start it with an empty directory and --join"
+        "{sign}: other nodes were restored from an older backup or snapshot. This directory may have acked events that they lack, so keep \
+         a copy of it. To go on from it, restore all nodes again and start this one first; to go on from theirs, start it with an empty \
+         directory and --join"
     )
 }
 

@@ -152,7 +152,8 @@ impl Server {
         if own.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
             return Ok(());
         }
-        let reason = divergence(self.group, committed);
+        let reason =
+            divergence(&format!("group {} has gone on without entry {committed}, which is committed here", self.group));
         self.environment.tasks.fail(reason.clone());
         Err(io::Error::other(reason))
     }

@@ -171,7 +171,7 @@ fn a_node_that_was_away_while_the_others_were_restored_stops_and_they_go_on() {
     // On a busy machine the others may take more than a second to answer.
     places[2].configure = |config| config.wait_for_all = Duration::from_secs(60);
     let refusal = refusal(&places[2]);
-    assert!(refusal.contains("acked events that they lack"), "{refusal}");
+    assert!(refusal.contains("has gone back behind"), "{refusal}");
     nodes[1].append(0, 1_000_001).unwrap();
     agree(&[&nodes[0], &nodes[1]]);
 }
