@@ -146,6 +146,10 @@ fn any_number_of_lines_is_mended_without_touching_the_events_of_others() {
     let (_, first) = run(node, &format!("send {}", file.display()));
     let (_, listed) = run(node, advised(&first, "--rejects"));
     assert_eq!(count(node, "shop"), 102);
+    std::fs::write(&file, lines("-3")).unwrap();
+    let (_, second) = run(node, advised(&listed, "--lines"));
+    assert!(advised(&second, "--rejects").contains("--lines @"), "a file's numbers may not fit a command line");
+    let (_, listed) = run(node, advised(&second, "--rejects"));
     std::fs::write(&file, lines("2")).unwrap();
     for _ in 0..2 {
         assert_eq!((run(node, advised(&listed, "--lines")).0, count(node, "shop")), (0, 203));

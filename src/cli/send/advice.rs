@@ -61,9 +61,16 @@ impl Run<'_> {
                 "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {} \
                  --rejects {}",
                 self.same_requests,
-                quoted(&self.file.map_or("rejected.ndjson".to_owned(), |file| format!("{}.rejected", file.display()))),
+                quoted(&self.unused_name()),
             )),
         });
         advice
+    }
+
+    /// A name for a file of rejected lines. One of an earlier round is still read by `--lines`, and must stay.
+    fn unused_name(&self) -> String {
+        let input = self.file.map_or("input".into(), Path::to_string_lossy);
+        let mut names = (1u64..).map(|round| format!("{input}.rejected-{round}"));
+        names.find(|name| !Path::new(name).exists()).expect("there are more names than files")
     }
 }

@@ -58,6 +58,22 @@ impl Lines {
     }
 }
 
+/// The value of `--lines`.
+#[derive(Debug, Clone)]
+pub struct Selected {
+    /// As it was written: the numbers in a file may be too many for a command line.
+    pub text: String,
+    pub lines: Lines,
+}
+
+impl FromStr for Selected {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Selected, String> {
+        text.parse().map(|lines| Selected { text: text.to_owned(), lines })
+    }
+}
+
 impl FromStr for Lines {
     type Err = String;
 

@@ -34,7 +34,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark::client::{Client, Error, Events, LineError, Receipt};
 use hourmark::domain::{ProducerId, format_bytes, parse_bytes};
 use ledger::{Ledger, Totals};
-use lines::Lines;
+use lines::Selected;
 use report::Report;
 use std::cell::Cell;
 use std::io::{self, IsTerminal as _, Read, Write as _};
@@ -103,7 +103,7 @@ pub struct Arguments {
     again: bool,
     /// Send only these lines, such as 3,17-20, once they are mended; @FILE: those that --rejects wrote there
     #[arg(long, value_name = "NUMBERS")]
-    lines: Option<Lines>,
+    lines: Option<Selected>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -146,7 +146,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let of_content = file.filter(|_| arguments.producer.is_none()).map(producer_of).transpose();
     let whole = of_content.map_err(|error| Failure::io(format!("reading {name}"), &error))?;
     let of_content = whole.clone().filter(|_| !arguments.again).map(|whole| match &arguments.lines {
-        Some(lines) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
+        Some(Selected { lines, .. }) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
         None => whole,
     });
     let is_of_content = of_content.is_some();
@@ -387,7 +387,7 @@ impl Flow<'_> {
         report: &mut Report,
     ) -> Result<Option<(Body, u64)>, Failure> {
         let piece = match &self.arguments.lines {
-            Some(lines) => lines.select(piece),
+            Some(selected) => selected.lines.select(piece),
             None => Some(piece),
         };
         let refused = match piece.filter(|_| number >= self.arguments.resume_at) {
@@ -438,7 +438,8 @@ impl Flow<'_> {
     /// The flags with which the same input makes the same requests, from a body on.
     fn same_requests(&self, resume_at: Option<u64>) -> String {
         let format = if self.arguments.body_format == BodyFormat::Binary { " --format binary" } else { "" };
-        let lines = self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {lines}"));
+        let lines =
+            self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {}", quoted(&lines.text)));
         let resume = resume_at.map_or(String::new(), |body| format!(" --resume-at {body}"));
         let producer = quoted(&self.sender.producer);
         format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.arguments.body_bytes)
