@@ -207,7 +207,7 @@ pub async fn decide(node: Arc<Node>) {
 
 /// Gives the share of a node that was silent for too long to others, and lets one that is back have a share again. Returns whether a node
 /// is about to be replaced by a new one, which should get nothing else first.
-async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut Option<Instant>) -> bool {
+async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut Option<(usize, Instant)>) -> bool {
     let state = node.state();
     let is_there = |member| node.is_alive(member) && node.is_reached(member);
     silence.update(Instant::now(), state.members().into_iter().filter(|member| !is_there(*member)));
@@ -216,7 +216,11 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut O
     let is_expected =
         |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
     let has_successor = has_newcomer(&state, is_expected) && !crate::planted::has("replaces-the-living");
-    *newcomer_since = has_successor.then(|| newcomer_since.unwrap_or_else(Instant::now));
+    // Each node that enters begins the wait anew: an answer from before it came does not show that the sender still lives.
+    let entered = state.nodes.len();
+    let waiting = newcomer_since.filter(|(then, _)| *then == entered);
+    *newcomer_since = has_successor.then(|| waiting.unwrap_or_else(|| (entered, Instant::now())));
+    let since = newcomer_since.map(|(_, since)| since);
     let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
     let Some(after) = after else { return false };
     let silent = silence.longer_than(after, Instant::now());
@@ -226,7 +230,7 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut O
     }
     // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
     let state = node.state();
-    let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < *newcomer_since;
+    let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < since;
     let may_go =
         |id: NodeId| next_standing(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some();
     has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go)
