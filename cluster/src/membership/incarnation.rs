@@ -59,6 +59,7 @@ async fn read(environment: &Environment) -> io::Result<(Incarnation, bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::environment::birth;
     use std::path::Path;
 
     #[test]
@@ -77,13 +78,26 @@ mod tests {
         draw(directory).await.begin(&Environment::system(directory).unwrap()).await.unwrap()
     }
 
+    /// Copies the file as an operator would: not within the millisecond or so that file systems take for one moment.
+    fn copy_later(from: &Path, to: &Path) {
+        let (from, to) = (from.join(KIND.path), to.join(KIND.path));
+        loop {
+            std::fs::copy(&from, &to).unwrap();
+            if birth(&to).unwrap().expect("the file system says when files were made") != birth(&from).unwrap().unwrap()
+            {
+                return;
+            }
+            std::fs::remove_file(&to).unwrap();
+        }
+    }
+
     #[tokio::test]
     async fn a_copy_of_a_directory_is_noticed_until_it_has_begun_an_incarnation() {
         let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (first, second) = (begin(one.path()).await, begin(one.path()).await);
         assert_eq!((first.number, second.number, second.earlier[0]), (1, 2, (first.key, 7)));
         assert!(!draw(one.path()).await.is_copy);
-        std::fs::copy(one.path().join("incarnation"), other.path().join("incarnation")).unwrap();
+        copy_later(one.path(), other.path());
         for _ in 0..2 {
             let copy = draw(other.path()).await;
             assert_eq!((copy.incarnation.number, copy.is_copy), (3, true));
@@ -96,7 +110,7 @@ mod tests {
     async fn a_backup_that_is_copied_over_newer_files_is_noticed() {
         let (directory, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         begin(directory.path()).await;
-        std::fs::copy(directory.path().join("incarnation"), backup.path().join("incarnation")).unwrap();
+        copy_later(directory.path(), backup.path());
         begin(directory.path()).await;
         std::fs::copy(backup.path().join("incarnation"), directory.path().join("incarnation")).unwrap();
         assert!(draw(directory.path()).await.is_copy);
