@@ -1,7 +1,8 @@
 //! A row store that stops the node when its engine finds damaged files. The next start moves the store aside.
 
 use super::damage::Damage;
-use super::rows::{Row, RowBatch, RowStore, Visit};
+use super::error::Error;
+use super::rows::{Parts, Row, RowBatch, RowStore, Visit};
 use std::io;
 
 /// Passes all calls on, and reports damage if one fails with [`io::ErrorKind::InvalidData`].
@@ -41,6 +42,13 @@ impl<S: RowStore> RowStore for GuardedRows<S> {
 
     fn apply(&self, batch: RowBatch) -> io::Result<()> {
         self.guard(self.rows.apply(batch))
+    }
+
+    fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
+        match self.rows.apply_parts(parts) {
+            Err(Error::Rows(error)) => Ok(self.guard(Err(error))?),
+            applied => applied,
+        }
     }
 
     fn losses(&self) -> u64 {

@@ -8,43 +8,99 @@
 //! The file gets its name only once it is complete and durable, and is removed when the store's rows are durable. So a file with
 //! this name and a wrong checksum is damaged, not unfinished.
 
-use super::rows::{RowBatch, Syncs, decode, encode};
-use std::fs;
-use std::io::{self, Write};
+use super::rows::{CHANGE_HEADER_BYTES, Change, RowBatch, Syncs, decode, encode};
+use cluster::environment::lock;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard};
 
 /// Marks the file and its version.
 const MAGIC: &[u8; 8] = b"hmredo\0\x01";
 const HEADER_BYTES: usize = MAGIC.len() + size_of::<u32>();
 
+/// The file is read in pieces of this size.
+const READ_BYTES: usize = 256 << 10;
+
 /// The redo file beside a store.
 pub struct Redo {
     path: PathBuf,
+    /// Locked while there is a [`Draft`].
+    drafting: Mutex<()>,
+}
+
+/// A redo file that is being written and does not count yet. It is removed if it is dropped.
+pub struct Draft<'a> {
+    redo: &'a Redo,
+    file: File,
+    checksum: u32,
+    _only: MutexGuard<'a, ()>,
+}
+
+/// The changes in a redo file, read one by one.
+pub struct Changes(BufReader<File>);
+
+impl Draft<'_> {
+    /// Appends the changes of a batch.
+    pub fn add(&mut self, batch: &RowBatch) -> io::Result<()> {
+        let body = encode(batch.changes().iter().map(|(key, value)| (key.as_slice(), value.as_deref())));
+        self.checksum = crc32c::crc32c_append(self.checksum, &body);
+        self.file.write_all(&body)
+    }
+
+    /// Makes it the redo file; durable on return. `StorageFull`: there is no redo file.
+    pub fn commit(mut self, syncs: &Syncs) -> io::Result<()> {
+        self.file.seek(SeekFrom::Start(MAGIC.len() as u64))?;
+        self.file.write_all(&self.checksum.to_le_bytes())?;
+        syncs.note(self.file.sync_all())?;
+        fs::rename(self.redo.unnamed(), &self.redo.path)?;
+        syncs.note(self.redo.sync_directory())
+    }
+}
+
+impl Drop for Draft<'_> {
+    fn drop(&mut self) {
+        // If this fails, the next draft overwrites the file.
+        let _ = fs::remove_file(self.redo.unnamed());
+    }
+}
+
+impl Changes {
+    fn read(&mut self) -> io::Result<Option<Change>> {
+        if self.0.fill_buf()?.is_empty() {
+            return Ok(None);
+        }
+        let mut header = [0; CHANGE_HEADER_BYTES];
+        self.0.read_exact(&mut header)?;
+        let [_, k0, k1, v0, v1, v2, v3] = header;
+        let length = u64::from(u16::from_le_bytes([k0, k1])) + u64::from(u32::from_le_bytes([v0, v1, v2, v3]));
+        let mut bytes = header.to_vec();
+        (&mut self.0).take(length).read_to_end(&mut bytes)?;
+        let change = decode(&bytes).and_then(|batch| batch.into_iter().next());
+        change.map(Some).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the redo file is damaged"))
+    }
+}
+
+impl Iterator for Changes {
+    type Item = io::Result<Change>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.read().transpose()
+    }
 }
 
 impl Redo {
     /// The redo file of the store in `directory`.
     pub fn beside(directory: &Path) -> Redo {
-        Redo { path: directory.with_extension("redo") }
+        Redo { path: directory.with_extension("redo"), drafting: Mutex::new(()) }
     }
 
-    /// Writes a batch; durable on return. `StorageFull`: there is no redo file.
-    pub fn write(&self, batch: &RowBatch, syncs: &Syncs) -> io::Result<()> {
-        let body = encode(batch.changes().iter().map(|(key, value)| (key.as_slice(), value.as_deref())));
-        let unnamed = self.unnamed();
-        let written = fs::File::create(&unnamed).and_then(|mut file| {
-            file.write_all(MAGIC)?;
-            file.write_all(&crc32c::crc32c(&body).to_le_bytes())?;
-            file.write_all(&body)?;
-            Ok(file)
-        });
-        let file = written.inspect_err(|_| {
-            // If this fails too, the next call overwrites the file.
-            let _ = fs::remove_file(&unnamed);
-        })?;
-        syncs.note(file.sync_all())?;
-        fs::rename(&unnamed, &self.path)?;
-        syncs.note(self.sync_directory())
+    /// Begins the next file. Waits while there is another draft.
+    pub fn draft(&self) -> io::Result<Draft<'_>> {
+        let only = lock(&self.drafting);
+        let mut draft = Draft { redo: self, file: File::create(self.unnamed())?, checksum: 0, _only: only };
+        draft.file.write_all(&[&MAGIC[..], &[0; size_of::<u32>()]].concat())?;
+        Ok(draft)
     }
 
     /// To be called first. Removes an unfinished file of an earlier process, and makes its last renaming or removal durable.
@@ -55,19 +111,20 @@ impl Redo {
         }
     }
 
-    /// The batch, if there is one. `InvalidData`: the file is damaged.
-    pub fn read(&self) -> io::Result<Option<RowBatch>> {
-        let bytes = match fs::read(&self.path) {
+    /// Checks the file and returns its changes, if there is one. `InvalidData`: it is damaged.
+    pub fn changes(&self) -> io::Result<Option<Changes>> {
+        let mut file = match File::open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            bytes => bytes?,
+            file => BufReader::with_capacity(READ_BYTES, file?),
         };
-        let sound = || {
-            let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
-            let checksum = header.strip_prefix(MAGIC)?;
-            (crc32c::crc32c(body).to_le_bytes() == *checksum).then(|| decode(body)).flatten()
-        };
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", self.path.display()));
-        sound().map(Some).ok_or_else(damaged)
+        let (mut header, mut body) = (Vec::new(), crc32c::Crc32cWriter::new(io::sink()));
+        (&mut file).take(HEADER_BYTES as u64).read_to_end(&mut header)?;
+        io::copy(&mut file, &mut body)?;
+        if header.strip_prefix(MAGIC) != Some(&body.crc32c().to_le_bytes()) {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", self.path.display())));
+        }
+        file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
+        Ok(Some(Changes(file)))
     }
 
     /// Removes the batch, if there is one; durable on return.
@@ -85,7 +142,7 @@ impl Redo {
 
     fn sync_directory(&self) -> io::Result<()> {
         let directory = self.path.parent().ok_or_else(|| io::Error::other("a row store needs a parent directory"))?;
-        fs::File::open(directory)?.sync_all()
+        File::open(directory)?.sync_all()
     }
 }
 
@@ -93,6 +150,23 @@ impl Redo {
 mod tests {
     use super::*;
     use crate::format::golden;
+
+    impl Redo {
+        pub fn write(&self, batch: &RowBatch, syncs: &Syncs) -> io::Result<()> {
+            let mut draft = self.draft()?;
+            draft.add(batch)?;
+            draft.commit(syncs)
+        }
+
+        pub fn read(&self) -> io::Result<Option<RowBatch>> {
+            let batch = |changes: Changes| {
+                let mut batch = RowBatch::default();
+                batch.extend(changes.collect::<io::Result<Vec<_>>>()?);
+                Ok(batch)
+            };
+            self.changes()?.map(batch).transpose()
+        }
+    }
 
     fn batch() -> RowBatch {
         let mut batch = RowBatch::default();

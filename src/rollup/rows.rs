@@ -10,6 +10,7 @@
 //! - Batches survive a crash in the order in which they were applied: if one is there, so are all before it.
 //! - What was applied before a successful [`RowStore::flush`] survives a power cut.
 
+use super::error::Error;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -19,6 +20,12 @@ pub const ASIDE_MAX: usize = 2;
 
 /// A key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
+
+/// A key and its new value; `None` removes the key.
+pub type Change = (Vec<u8>, Option<Vec<u8>>);
+
+/// Makes the parts of one batch, which may read the store.
+pub type Parts<'a> = dyn Iterator<Item = Result<RowBatch, Error>> + 'a;
 
 /// Is called with a key and its value, and returns whether to continue.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
@@ -56,6 +63,16 @@ pub trait RowStore: Send + Sync + 'static {
     /// `StorageFull`: this batch, and all that were applied since the last flush, may be lost, and have to be applied again once
     /// there is room. Reads still work. After any other error the process must stop.
     fn apply(&self, batch: RowBatch) -> io::Result<()>;
+
+    /// Like [`RowStore::apply`], for a batch that may not fit into memory. Nothing is applied before the last part is made, nor at all
+    /// if making one fails. Only a batch of one part can be indivisible.
+    fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
+        let mut batch = parts.next().transpose()?.unwrap_or_default();
+        for part in parts {
+            batch.extend(part?);
+        }
+        Ok(self.apply(batch)?)
+    }
 
     /// How many times a full disk has lost all batches that were not flushed. The caller that gets the error may be another one
     /// than those whose batches are lost, so writers compare this number before and after, see [`flush_since`].
@@ -109,19 +126,21 @@ pub fn flush_since(rows: &dyn RowStore, losses: u64) -> io::Result<()> {
 /// Changes that are applied together. A later change of a key replaces an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RowBatch {
-    changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    changes: Vec<Change>,
+    /// Of keys and values.
+    bytes: usize,
     is_indivisible: bool,
 }
 
 impl RowBatch {
     /// Sets a key's value.
     pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.changes.push((key, Some(value)));
+        self.extend([(key, Some(value))]);
     }
 
     /// Removes a key; no error if it is not there.
     pub fn remove(&mut self, key: Vec<u8>) {
-        self.changes.push((key, None));
+        self.extend([(key, None)]);
     }
 
     /// Makes readers see all of it or nothing. Applying a large batch then takes much memory.
@@ -139,19 +158,33 @@ impl RowBatch {
         self.changes.len()
     }
 
+    /// How many bytes its keys and values have.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether it changes nothing.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
 
-    /// The changes in their order, as (key, value); `None` removes the key.
-    pub fn changes(&self) -> &[(Vec<u8>, Option<Vec<u8>>)] {
+    /// The changes in their order.
+    pub fn changes(&self) -> &[Change] {
         &self.changes
     }
 }
 
+impl Extend<Change> for RowBatch {
+    fn extend<T: IntoIterator<Item = Change>>(&mut self, changes: T) {
+        for (key, value) in changes {
+            self.bytes += key.len() + value.as_ref().map_or(0, Vec::len);
+            self.changes.push((key, value));
+        }
+    }
+}
+
 impl IntoIterator for RowBatch {
-    type Item = (Vec<u8>, Option<Vec<u8>>);
+    type Item = Change;
     type IntoIter = std::vec::IntoIter<Self::Item>;
 
     fn into_iter(self) -> Self::IntoIter {

@@ -1,6 +1,6 @@
 //! The tests that every row store must pass.
 
-use super::{RowBatch, RowStore};
+use super::{Error, RowBatch, RowStore};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use std::collections::BTreeMap;
@@ -15,6 +15,25 @@ pub fn run(open: impl Open) {
     a_later_change_of_a_key_wins_within_a_batch(&open);
     big_values_and_batches_survive_reopening(&open);
     behaves_like_an_ordered_map(&open);
+    parts_are_applied_together_or_not_at_all(&open);
+}
+
+fn parts_are_applied_together_or_not_at_all(open: &impl Open) {
+    let rows = open();
+    let count = || rows.scan(&[], &[0xff; 8], usize::MAX).unwrap().len();
+    let part = |number: u8| {
+        assert_eq!(count(), 0, "parts are made from the rows as they were");
+        let mut part = RowBatch::default();
+        part.put(vec![number], vec![number; 100]);
+        part.put(b"last".to_vec(), vec![number]);
+        Ok(part)
+    };
+    let failed = rows.apply_parts(&mut (0..3).map(part).chain([Err(Error::Closed)]));
+    assert!(matches!(failed, Err(Error::Closed)) && count() == 0, "{failed:?}");
+    rows.apply_parts(&mut (0..3).map(part)).unwrap();
+    assert_eq!((count(), rows.get(b"last").unwrap()), (4, Some(vec![2])));
+    clear(&*rows);
+    rows.close().unwrap();
 }
 
 fn clear(rows: &dyn RowStore) {

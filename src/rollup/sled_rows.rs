@@ -13,8 +13,9 @@
 //!   times when it is read.
 //! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled_copy).
 
-use super::redo::Redo;
-use super::rows::{Row, RowBatch, RowStore, Syncs, Visit};
+use super::error::Error;
+use super::redo::{Changes, Draft, Redo};
+use super::rows::{Change, Parts, Row, RowBatch, RowStore, Syncs, Visit};
 use super::sled_copy;
 use super::sled_opening::{self, OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole, sync_path};
 use cluster::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
@@ -55,7 +56,7 @@ pub struct SledRows {
     losses: AtomicU64,
     syncs: Syncs,
     redo: Redo,
-    /// Locked while writing.
+    /// Locked while writing. Whoever needs a [`Draft`] too begins that first.
     redo_state: Mutex<RedoState>,
 }
 
@@ -86,7 +87,7 @@ impl SledRows {
             // The redo file belongs to a store that was removed.
             redo.remove(&syncs)?;
         }
-        let interrupted = match redo.read() {
+        let interrupted = match redo.changes() {
             Err(error) if sled_opening::is_external(&error) => return Err(error),
             read => read.map_err(|error| OpenError::Unreadable(error.to_string())),
         };
@@ -120,10 +121,10 @@ impl SledRows {
             redo_state: Mutex::new(RedoState::Empty),
         };
         rows.reserved.grow_fully(directory);
-        if let Some(batch) = interrupted {
-            tracing::info!(rows = batch.len(), "rows that an earlier process was writing are written again");
+        if let Some(changes) = interrupted {
+            tracing::info!("rows that an earlier process was writing are written again");
             rows.reserved.grow(directory)?;
-            rows.apply_steps(batch, &mut rows.lock_redo_state())?;
+            rows.apply_steps(changes, &mut rows.lock_redo_state())?;
         }
         // Writes of a process that was killed may be in the page cache only.
         rows.flush()?;
@@ -182,8 +183,7 @@ impl SledRows {
     fn finish(&self, state: &mut RedoState) -> io::Result<bool> {
         if *state == RedoState::Partial {
             self.reserved.grow(&self.directory)?;
-            let gone = || io::Error::other("what was being written is gone");
-            self.apply_steps(self.redo.read()?.ok_or_else(gone)?, state)?;
+            self.apply_redo(state)?;
         }
         let is_applied = *state == RedoState::Applied;
         if is_applied {
@@ -192,21 +192,44 @@ impl SledRows {
         Ok(is_applied)
     }
 
-    /// Applies a batch that is in the redo file.
-    fn apply_steps(&self, batch: RowBatch, state: &mut RedoState) -> io::Result<()> {
+    /// Makes a draft the redo file, and applies it.
+    fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
+        self.write(|state| {
+            self.reserved.grow(&self.directory)?;
+            if !self.finish(state)? {
+                // Otherwise the redo file could survive a power cut that loses an earlier batch.
+                self.flush_with(state)?;
+            }
+            draft.commit(&self.syncs)?;
+            self.apply_redo(state)
+        })
+    }
+
+    /// Applies the batch in the redo file, which must be there.
+    fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
         *state = RedoState::Partial;
-        let mut changes = batch.into_iter().peekable();
-        while changes.peek().is_some() {
-            let mut rows = 0;
-            self.apply_step(std::iter::from_fn(|| {
-                changes.next_if(|_| rows < STEP_ROWS).inspect(|(_, value)| rows += weight(value.as_deref()))
-            }))?;
+        let gone = || io::Error::other("what was being written is gone");
+        self.apply_steps(self.redo.changes()?.ok_or_else(gone)?, state)
+    }
+
+    fn apply_steps(&self, changes: Changes, state: &mut RedoState) -> io::Result<()> {
+        *state = RedoState::Partial;
+        let (mut step, mut rows) = (Vec::new(), 0);
+        for change in changes {
+            let (key, value) = change?;
+            rows += weight(value.as_deref());
+            step.push((key, value));
+            if rows >= STEP_ROWS {
+                self.apply_step(step.drain(..))?;
+                rows = 0;
+            }
         }
+        self.apply_step(step)?;
         *state = RedoState::Applied;
         Ok(())
     }
 
-    fn apply_step(&self, step: impl IntoIterator<Item = (Vec<u8>, Option<Vec<u8>>)>) -> io::Result<()> {
+    fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
         let mut changes = sled::Batch::default();
         for (key, value) in step {
             match value {
@@ -403,20 +426,28 @@ impl RowStore for SledRows {
     }
 
     fn apply(&self, batch: RowBatch) -> io::Result<()> {
+        let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
+        if rows > ROWS_AT_ONCE_MAX && !batch.is_indivisible() {
+            let mut draft = self.redo.draft()?;
+            draft.add(&batch)?;
+            drop(batch);
+            return self.apply_draft(draft);
+        }
         self.write(|state| {
             self.reserved.grow(&self.directory)?;
-            let is_flushed = self.finish(state)?;
-            let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
-            if rows <= ROWS_AT_ONCE_MAX || batch.is_indivisible() {
-                return self.apply_step(batch);
-            }
-            if !is_flushed {
-                // Otherwise the redo file could survive a power cut that loses an earlier batch.
-                self.flush_with(state)?;
-            }
-            self.redo.write(&batch, &self.syncs)?;
-            self.apply_steps(batch, state)
+            self.finish(state)?;
+            self.apply_step(batch)
         })
+    }
+
+    fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
+        let first = parts.next().transpose()?.unwrap_or_default();
+        let Some(second) = parts.next() else { return Ok(self.apply(first)?) };
+        let mut draft = self.redo.draft()?;
+        for part in [Ok(first), second].into_iter().chain(parts) {
+            draft.add(&part?)?;
+        }
+        Ok(self.apply_draft(draft)?)
     }
 
     fn losses(&self) -> u64 {

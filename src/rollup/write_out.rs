@@ -10,7 +10,7 @@ use super::load::encode_current;
 use super::overlay::Overlay;
 use super::packing::Packing;
 use super::quarantine;
-use super::recent::{Amount, Changes, Recent};
+use super::recent::{Amount, AppRows, Changes, Recent};
 use super::rows::{RowBatch, flush_since};
 use super::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
 use super::state::{Condition, Inner, PartitionState, Shared};
@@ -31,6 +31,10 @@ const ROW_BYTES_MAX: usize = 96 << 20;
 
 /// Partitions divide [`Policy::rows_max`] among them. With more than this many, each still gets this share.
 const SHARES_MAX: usize = 3;
+
+/// A batch is made in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a write-out of
+/// unsorted history can be as large as the store. Tests have small stores.
+const PART_BYTES: usize = if cfg!(test) { 256 } else { 4 << 20 };
 
 /// How long a write-out waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
 const LOCK_WAIT: Duration = Duration::from_millis(500);
@@ -283,14 +287,39 @@ impl Shared {
         for overlay in &captured.overlays {
             self.keep_old(captured, overlay)?;
         }
+        let (mut apps, mut others) = (captured.taken.apps.iter(), Some(self.other_rows(captured)?));
+        let rows = others.as_ref().map_or(0, RowBatch::len) + captured.taken.rows();
+        let next_part = || {
+            let (mut part, rest) = (RowBatch::default(), others.take()?);
+            while part.bytes() < PART_BYTES || rest.is_indivisible() {
+                let Some(app) = apps.next() else {
+                    if rest.is_indivisible() {
+                        part.make_indivisible();
+                    }
+                    part.extend(rest);
+                    return Some(Ok(part));
+                };
+                if let Err(error) = self.pack(captured, app, &mut part) {
+                    return Some(Err(error));
+                }
+            }
+            others = Some(rest);
+            Some(Ok(part))
+        };
+        self.rows.apply_parts(&mut std::iter::from_fn(next_part))?;
+        Ok(rows)
+    }
+
+    /// Adds the blocks that an app's changed rollups make to a batch. Blocks.
+    fn pack(&self, captured: &Captured, (app, rows): &AppRows, batch: &mut RowBatch) -> Result<(), Error> {
+        let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
+        let (blocks, running) = (self.blocks(captured.generation), Some(captured.summary.running_hour()));
+        Packing { blocks, running, batch }.put(app, &changed)
+    }
+
+    /// The changes of all rows but rollups. Blocks.
+    fn other_rows(&self, captured: &Captured) -> Result<RowBatch, Error> {
         let (mut batch, generation) = (RowBatch::default(), captured.generation);
-        let running = Some(captured.summary.running_hour());
-        let mut packing = Packing { blocks: self.blocks(generation), running, batch: &mut batch };
-        for (app, rows) in &captured.taken.apps {
-            let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
-            packing.put(app, &changed)?;
-        }
-        let blocks = batch.len();
         if !captured.taken.quarantined.is_empty() {
             // An entry has many rows, and readers must find all of them or none.
             batch.make_indivisible();
@@ -310,9 +339,7 @@ impl Shared {
         self.put_pieces(&mut batch, generation, &captured.edges, [RowKind::EdgeHead, RowKind::EdgeChunk]);
         batch.put(self.key(generation, &keys::state()), captured.summary.encode());
         batch.put(keys::current(self.id), encode_current(generation));
-        let rows = batch.len() - blocks + captured.taken.rows();
-        self.rows.apply(batch)?;
-        Ok(rows)
+        Ok(batch)
     }
 
     fn put_pieces<T: Slot>(

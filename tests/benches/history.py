@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Measures what history costs: time of its import, memory, disk, a start, and the summary of a year.
 
-    tests/benches/history.py [--rows 10M] [--row-events 10] [--nodes 1] [--before OTHER_BINARY] [--starved] [--ask]
+    tests/benches/history.py [--rows 10M] [--row-events 10] [--nodes 1] [--before OTHER_BINARY] [--unsorted] [--starved] [--ask]
 
 Needs `pip install crc32c`. The history is that of 1,000 apps, hour by hour, in binary batches; response times are lognormal around 20 ms,
 in steps of 0.01 ms. The import's time ends when an answer has every event. Then the nodes are stopped and started, and twenty apps are
 asked for their first year, which nobody has asked for before. Counts and sums are compared with what was sent.
 
 --before   measures another build in turn.
+--unsorted sends the hours in a random order.
 --starved  lets the nodes run on one core for 10 ms in every 70.
 --ask      sends a live event and asks for the running hour ten times a second during the import.
 """
@@ -84,9 +85,14 @@ class History:
         rest = self.directory + varint(2 * (FIRST_HOUR + hour) * HOUR_MS) + self.later_times + values
         return b"\1" + self.crc32c(b"\1" + rest).to_bytes(4, "little") + rest
 
-    def send(self, urls: list[str]) -> None:
-        def one(hour: int) -> None:
-            post(urls[hour % len(urls)], self.batch(hour), "application/vnd.hourmark.batch", "history", hour)
+    def send(self, urls: list[str], is_sorted: bool = True) -> None:
+        hours = list(range(self.hours))
+        if not is_sorted:
+            # The last hour stays last: an answer for it shows that all is there.
+            hours[:-1] = random.Random(1).sample(hours[:-1], self.hours - 1)
+
+        def one(number: int) -> None:
+            post(urls[number % len(urls)], self.batch(hours[number]), "application/vnd.hourmark.batch", "history", number)
         with concurrent.futures.ThreadPoolExecutor(CONNECTIONS) as pool:
             list(pool.map(one, range(self.hours)))
 
@@ -173,7 +179,7 @@ def load(options: argparse.Namespace, cluster: harness.Cluster, history: History
         if options.ask:
             meanwhile.enter_context(repeating(lambda: ask_live(cluster.urls[0], asked)))
         begun = time.monotonic()
-        history.send(cluster.urls)
+        history.send(cluster.urls, not options.unsorted)
         history.wait_answered(cluster.urls[0])
         numbers = {"import_s": time.monotonic() - begun}
     cluster.digests_agree(600)
@@ -182,8 +188,10 @@ def load(options: argparse.Namespace, cluster: harness.Cluster, history: History
                 "checkpoints": counter(cluster, "checkpoints"), "given_up": counter(cluster, "checkpoints_failed"),
                 "folded_again": counter(cluster, "events_folded") - events}
     if asked:
-        numbers |= {"asked": len(asked), "refused": sum(status != 200 for _, status in asked),
-                    "asked_p99_ms": sorted(asked)[len(asked) * 99 // 100][0]}
+        answered = sorted(ms for ms, status in asked if status == 200)
+        refused = [ms for ms, status in asked if status != 200]
+        numbers |= {"asked": len(asked), "refused": len(refused), "refused_max_ms": max(refused, default=0),
+                    "asked_p99_ms": answered[len(answered) * 99 // 100] if answered else float("inf")}
     return numbers
 
 
@@ -210,6 +218,7 @@ def main() -> None:
     parser.add_argument("--row-events", type=int, default=10, choices=range(2, 501), metavar="2..500")
     parser.add_argument("--nodes", type=int, default=1)
     parser.add_argument("--before")
+    parser.add_argument("--unsorted", action="store_true")
     parser.add_argument("--starved", action="store_true")
     parser.add_argument("--ask", action="store_true")
     options = parser.parse_args()
