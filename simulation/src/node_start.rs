@@ -35,6 +35,8 @@ pub struct NodeStart {
     pub write_out_interval: Duration,
     /// After how long a silent node's replicas are created again on other nodes.
     pub replace_after: Duration,
+    /// How long it waits to hear from all other nodes when it starts again.
+    pub wait_for_all: Duration,
     /// Completes when the node is to shut down.
     pub shutdown: LocalBoxFuture<'static, ()>,
 }

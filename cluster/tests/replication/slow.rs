@@ -53,7 +53,9 @@ fn the_log_stays_within_its_bound_beside_a_slow_follower() {
             node.cluster.replica(PartitionId(0)).unwrap().durable_moved();
         }
     };
-    (0..150).for_each(append);
+    let files = || std::fs::read_dir(places[leader].path().join("log")).unwrap().count();
+    let most = (0..150).map(|number| (append(number), files()).1).max().unwrap();
+    println!("at most {most} files");
     let mut number = 150;
     eventually("the log shrinks while more comes", || {
         append(number);
@@ -122,7 +124,7 @@ fn a_slow_node_that_comes_back_does_not_disturb_the_others() {
     let longest = writers.map(|writer| nodes[0].block_on(writer).unwrap()).into_iter().max().unwrap();
     println!("{} changes, longest {longest:?}", seen.len() - before);
     assert!(seen.len() <= before + 1, "{} changes of leader", seen.len() - before);
-    assert!(longest < Duration::from_secs(2), "an append took {longest:?}");
+    assert!(longest < Duration::from_secs(1), "an append took {longest:?}");
 }
 
 #[test]

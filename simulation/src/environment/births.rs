@@ -4,7 +4,7 @@ use super::volume::{FileId, Volume};
 use std::collections::BTreeMap;
 
 /// The creation times of all files. A file that is overwritten by a copy keeps its creation time.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Births {
     /// How often a copy was put in the place of all files.
     copies: u64,

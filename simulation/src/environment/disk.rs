@@ -104,7 +104,9 @@ impl SimulatedDisk {
     /// Copies the disk with its unsynced operations.
     pub fn fork(&self) -> SimulatedDisk {
         let machine = self.machine();
-        SimulatedDisk::with(machine.volume.clone(), 0, machine.has_direct_writes)
+        let fork = SimulatedDisk::with(machine.volume.clone(), 0, machine.has_direct_writes);
+        fork.machine().births = machine.births.clone();
+        fork
     }
 
     /// Writes the files of another disk over this one's, as an operator does with a backup, and removes the others. No process may run.
@@ -114,6 +116,12 @@ impl SimulatedDisk {
         let mut machine = self.machine();
         machine.births = machine.births.after_copy(&volume, &machine.volume);
         machine.volume = volume;
+    }
+
+    /// Sets the disk back to a [fork](Self::fork) of it, creation times included. No process may run.
+    pub fn roll_back(&self, snapshot: &SimulatedDisk) {
+        self.restore(snapshot);
+        self.machine().births = snapshot.machine().births.clone();
     }
 
     /// Does a recorded operation.

@@ -135,6 +135,21 @@ pub(super) fn old_copy(seed: u64) -> Plan {
     plan.at(50_000, Fault::Join).sorted()
 }
 
+pub(super) fn old_snapshot(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let returns = random.random_range(1..=3);
+    let (away, third) = (returns % 3 + 1, (returns + 1) % 3 + 1);
+    let mut plan = Plan::new("old-snapshot", seed, 70_000)
+        .at(4000, Fault::OldSnapshot { who: Who::Node(returns), after_ms: 12_000, down_ms: 3000 })
+        .at(6000, Fault::PowerCut { who: Who::Node(away), down_ms: 12_000 });
+    // The third node alone knows better. Either it is there to say so, or the others are set to wait for it.
+    if seed % 2 == 1 {
+        plan.world.wait_for_all_ms = 20_000;
+        plan = plan.at(15_500, Fault::PowerCut { who: Who::Node(third), down_ms: random.random_range(8000..16_000) });
+    }
+    plan.at(60_000, Fault::Join)
+}
+
 pub(super) fn cloned_node(seed: u64) -> Plan {
     let mut random = random(seed);
     Plan::new("cloned-node", seed, 40_000)

@@ -192,6 +192,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: members::old_copy,
     },
     Scenario {
+        name: "old-snapshot",
+        about: "the same with a snapshot of its disk; in odd seeds the node that knows better is away too, and wait_for_all is set",
+        plan: members::old_snapshot,
+    },
+    Scenario {
         name: "cloned-node",
         about: "a second process starts as a node that is alive: it must stop",
         plan: members::cloned_node,

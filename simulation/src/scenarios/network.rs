@@ -6,7 +6,8 @@ use rand::RngExt;
 
 pub(super) fn leader_isolated(seed: u64) -> Plan {
     let mut random = random(seed);
-    (0..4).fold(Plan::new("leader-isolated", seed, 40_000), |plan, turn| {
+    let plan = Plan { acked_within_ms: 2000, ..Plan::new("leader-isolated", seed, 40_000) };
+    (0..4).fold(plan, |plan, turn| {
         let ms = random.random_range(2000..7000);
         plan.at(2000 + turn * 9000, Fault::CutOff { who: leader(&mut random), ms })
     })

@@ -91,6 +91,9 @@ pub struct Conditions {
     /// After how long a silent node's replicas are created again on other nodes, in ms.
     #[serde(default = "ten_minutes")]
     pub replace_after_ms: u64,
+    /// How long a node that starts again waits to hear from all others, in ms; 0: not at all.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub wait_for_all_ms: u64,
 }
 
 impl Conditions {
@@ -183,6 +186,8 @@ pub enum Fault {
     /// A node's files are copied. After `after_ms` it loses power, and comes back with the copy. The others refuse it if it has forgotten
     /// anything, and the operator removes it by force.
     OldCopy { who: Who, after_ms: u64, down_ms: u64 },
+    /// Like `OldCopy`, but with a snapshot of the whole disk: nothing in the files shows that they were set back.
+    OldSnapshot { who: Who, after_ms: u64, down_ms: u64 },
     /// A machine is cloned while its node runs: another process starts as the same node, at another address. It must stop.
     Clone { who: Who },
     /// A node's disk does nothing, then goes on.
@@ -259,6 +264,7 @@ impl Default for Conditions {
             checkpoint_ms: 2000,
             write_out_ms: 5000,
             replace_after_ms: ten_minutes(),
+            wait_for_all_ms: 0,
         }
     }
 }
@@ -314,8 +320,8 @@ impl Fault {
     fn may_take_node(&self) -> bool {
         // A node with a damaged log does not start again.
         let damages_log = matches!(self, Fault::FlipBit { place: Place::Log, .. });
-        damages_log
-            || matches!(self, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. } | Fault::OldCopy { .. })
+        let sets_back = matches!(self, Fault::OldCopy { .. } | Fault::OldSnapshot { .. });
+        damages_log || sets_back || matches!(self, Fault::Drain { .. } | Fault::Remove { .. } | Fault::Lose { .. })
     }
 
     /// The node that it affects, if there is one.
@@ -345,7 +351,9 @@ impl Fault {
             | Fault::Kill { who, down_ms }
             | Fault::Stop { who, down_ms }
             | Fault::FlipBit { who, down_ms, .. } => (Some(who), down_ms),
-            Fault::OldCopy { who, after_ms, down_ms } => (Some(who), after_ms + down_ms),
+            Fault::OldCopy { who, after_ms, down_ms } | Fault::OldSnapshot { who, after_ms, down_ms } => {
+                (Some(who), after_ms + down_ms)
+            }
             Fault::Flap { who, every_ms, ms } => (Some(who), every_ms.max(ms)),
             Fault::SlowLink { who, latency_ms, ms } => (Some(who), latency_ms.max(ms)),
             Fault::SlowDisk { who, extra_ms, ms } => (Some(who), extra_ms.max(ms)),

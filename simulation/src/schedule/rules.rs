@@ -39,6 +39,7 @@ impl Plan {
             ((50..=DAY_MS).contains(&self.world.checkpoint_ms), "checkpoint_ms must be 50 to 86400000"),
             ((50..=DAY_MS).contains(&self.world.write_out_ms), "write_out_ms must be 50 to 86400000"),
             ((5000..=DAY_MS).contains(&self.world.replace_after_ms), "replace_after_ms must be 5000 to 86400000"),
+            (self.world.wait_for_all_ms <= 60_000, "wait_for_all_ms may be 60000"),
             (
                 (MONTH_MS..MONTH_MS + 25 * 86_400_000).contains(&self.began_ms),
                 "began_ms must lie in the first 25 days of November 2026",

@@ -81,6 +81,16 @@ const MOVES: f64 = 0.05;
 /// Share of plans, of those with enough nodes and no other departure, in which a bit flips in a node's log.
 const ROTTEN_LOGS: f64 = 0.1;
 
+/// Share of plans, of those with enough nodes and no other departure, in which a node comes back with older files.
+const OLD_COPIES: f64 = 0.2;
+
+/// Share of plans in which a machine is cloned, if the moment that is drawn for it is calm.
+const CLONES: f64 = 0.3;
+
+/// How long before and after a cloning no other fault acts. A clone may rightly take the place of a node that is silent, but clients
+/// and operator of the simulator would not follow it there.
+const CALM_MS: u64 = 15_000;
+
 /// Lengths of the load, in ms. Most are short; the long ones reach what happens rarely.
 const LOADS_MS: [u64; 5] = [60_000, 120_000, 240_000, 600_000, 1_500_000];
 
@@ -152,7 +162,23 @@ pub fn plan(seed: u64) -> Plan {
         plan.steps.push(Step { at_ms: random.random_range(1000..load_ms), fault });
     }
     plan.load.erases = random.random_bool(ERASURES);
+    add_copies(&mut random, &mut plan);
     plan.sorted()
+}
+
+/// Draws whether a node comes back with older files, and whether one runs twice.
+fn add_copies(random: &mut StdRng, plan: &mut Plan) {
+    let who = Who::Node(random.random_range(1..=plan.nodes));
+    if plan.nodes >= 3 && !plan.has_operator() && random.random_bool(OLD_COPIES) {
+        let (after_ms, down_ms) = (pick(random, &[3000, 12_000, 25_000]), pick(random, &[200, 6000]));
+        let fault = Fault::OldCopy { who, after_ms, down_ms };
+        plan.steps.push(Step { at_ms: random.random_range(1000..plan.load_ms - after_ms), fault });
+    }
+    let at_ms = random.random_range(1000..plan.load_ms - CALM_MS);
+    let is_apart = |step: &Step| step.at_ms > at_ms + CALM_MS || step.at_ms + step.fault.longest_ms() + CALM_MS < at_ms;
+    if plan.nodes >= 2 && !plan.has_operator() && plan.steps.iter().all(is_apart) && random.random_bool(CLONES) {
+        plan.steps.push(Step { at_ms, fault: Fault::Clone { who } });
+    }
 }
 
 fn kinds(random: &mut StdRng) -> Vec<Kind> {
@@ -186,6 +212,7 @@ fn conditions(random: &mut StdRng) -> Conditions {
         checkpoint_ms: pick(random, &[200, 2000, 5000]),
         write_out_ms: pick(random, &[1000, 5000, 30_000]),
         replace_after_ms: pick(random, &[5000, 20_000, 600_000]),
+        wait_for_all_ms: 0,
     }
 }
 
@@ -265,6 +292,6 @@ mod tests {
             names
                 .extend(plan.steps.iter().map(|step| format!("{:?}", step.fault).split(' ').next().map(str::to_owned)));
         }
-        assert_eq!(names.len(), 33, "{names:?}");
+        assert_eq!(names.len(), 35, "{names:?}");
     }
 }

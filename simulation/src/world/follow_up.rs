@@ -19,7 +19,7 @@ pub enum FollowUp {
     /// A node's disk has room again.
     FreeDisk(u64),
     /// A node loses power and comes back with the copy that was made of its files.
-    RestoreCopy { node: u64, down_ms: u64 },
+    RestoreCopy { node: u64, down_ms: u64, is_snapshot: bool },
     /// A node's disk goes on.
     ReleaseDisk(u64),
     /// A node's disk has its usual speed again.
@@ -75,7 +75,7 @@ impl World {
                     self.later(every_ms, FollowUp::RestartLoop { node, times: times - 1, every_ms });
                 }
             }
-            FollowUp::RestoreCopy { node, down_ms } => self.restore_copy(node, down_ms),
+            FollowUp::RestoreCopy { node, down_ms, is_snapshot } => self.restore_copy(node, down_ms, is_snapshot),
             other => self.end_fault(other),
         }
     }

@@ -101,6 +101,7 @@ impl Node {
             checkpoint_interval: Duration::from_millis(plan.world.checkpoint_ms),
             write_out_interval: Duration::from_millis(plan.world.write_out_ms),
             replace_after: Duration::from_millis(plan.world.replace_after_ms),
+            wait_for_all: Duration::from_millis(plan.world.wait_for_all_ms),
             shutdown: Box::pin(async move { stop.notified().await }),
         };
         trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));

@@ -65,10 +65,11 @@ impl World {
             | Fault::FullDisk { .. }
             | Fault::HangDisk { .. }
             | Fault::SlowDisk { .. } => self.strike_disk(fault, node),
-            Fault::OldCopy { after_ms, down_ms, .. } => {
+            Fault::OldCopy { after_ms, down_ms, .. } | Fault::OldSnapshot { after_ms, down_ms, .. } => {
                 let copy = self.node(node).hardware.disk.fork();
                 self.copies.insert(node, copy);
-                self.later(after_ms, FollowUp::RestoreCopy { node, down_ms });
+                let is_snapshot = matches!(fault, Fault::OldSnapshot { .. });
+                self.later(after_ms, FollowUp::RestoreCopy { node, down_ms, is_snapshot });
             }
             Fault::Clone { .. } => self.clone_node(node),
             Fault::FlipBit { place, draw, down_ms, .. } => self.flip_bit(node, place, draw, down_ms),
@@ -250,10 +251,15 @@ impl World {
     }
 
     /// Cuts a node's power, and has it come back with the copy of its files.
-    pub(super) fn restore_copy(&mut self, node: u64, down_ms: u64) {
+    pub(super) fn restore_copy(&mut self, node: u64, down_ms: u64, is_snapshot: bool) {
         self.cut_power(node, down_ms);
         if let Some(copy) = self.copies.get(&node).cloned().filter(|_| !self.node(node).machine.is_on()) {
-            self.node(node).hardware.disk.restore(&copy);
+            let disk = &self.node(node).hardware.disk;
+            if is_snapshot {
+                disk.roll_back(&copy)
+            } else {
+                disk.restore(&copy)
+            }
             self.watch.borrow_mut().bit_flipped(&node_name(node));
         }
     }

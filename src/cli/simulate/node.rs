@@ -21,6 +21,7 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         checkpoint_interval: start.checkpoint_interval,
         write_out_interval: start.write_out_interval,
         replace_after: Some(start.replace_after),
+        wait_for_all: Some(start.wait_for_all).filter(|wait| !wait.is_zero()),
         // Simulated clocks jump, and a node must not refuse events because of that.
         max_future: None,
         ..Config::default()
