@@ -128,9 +128,11 @@ pub(super) fn old_copy(seed: u64) -> Plan {
     let mut plan = Plan::new("old-copy", seed, 60_000);
     // The third node alone knows all that the first has acked since the copy.
     let third = 6 - returns - away;
+    // In odd seeds the second has seen the first go on after the copy. In even ones only the files can tell.
+    let away_ms = if seed % 2 == 1 { 6000 } else { 3000 };
     plan = plan
         .at(4000, Fault::OldCopy { who: Who::Node(returns), after_ms: 12_000, down_ms: 3000 })
-        .at(6000, Fault::PowerCut { who: Who::Node(away), down_ms: 12_000 })
+        .at(away_ms, Fault::PowerCut { who: Who::Node(away), down_ms: 18_000 - away_ms })
         .at(15_500, Fault::PowerCut { who: Who::Node(third), down_ms: random.random_range(8000..16_000) });
     plan.at(50_000, Fault::Join).sorted()
 }
@@ -140,8 +142,8 @@ pub(super) fn old_snapshot(seed: u64) -> Plan {
     let returns = random.random_range(1..=3);
     let (away, third) = (returns % 3 + 1, (returns + 1) % 3 + 1);
     let mut plan = Plan::new("old-snapshot", seed, 70_000)
-        .at(4000, Fault::OldSnapshot { who: Who::Node(returns), after_ms: 12_000, down_ms: 3000 })
-        .at(6000, Fault::PowerCut { who: Who::Node(away), down_ms: 12_000 });
+        .at(3000, Fault::PowerCut { who: Who::Node(away), down_ms: 15_000 })
+        .at(4000, Fault::OldSnapshot { who: Who::Node(returns), after_ms: 12_000, down_ms: 3000 });
     // The third node alone knows better. Either it is there to say so, or the others are set to wait for it.
     if seed % 2 == 1 {
         plan.world.wait_for_all_ms = 20_000;
