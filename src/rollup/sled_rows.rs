@@ -192,6 +192,12 @@ impl SledRows {
         Ok(is_applied)
     }
 
+    /// Begins the next redo file once the last one is gone: the disk may have room for only one.
+    fn draft(&self) -> io::Result<Draft<'_>> {
+        self.finish_interrupted()?;
+        self.redo.draft()
+    }
+
     /// Makes a draft the redo file, and applies it.
     fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
         self.write(|state| {
@@ -428,7 +434,7 @@ impl RowStore for SledRows {
     fn apply(&self, batch: RowBatch) -> io::Result<()> {
         let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
         if rows > ROWS_AT_ONCE_MAX && !batch.is_indivisible() {
-            let mut draft = self.redo.draft()?;
+            let mut draft = self.draft()?;
             draft.add(&batch)?;
             drop(batch);
             return self.apply_draft(draft);
@@ -443,7 +449,7 @@ impl RowStore for SledRows {
     fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
         let first = parts.next().transpose()?.unwrap_or_default();
         let Some(second) = parts.next() else { return Ok(self.apply(first)?) };
-        let mut draft = self.redo.draft()?;
+        let mut draft = self.draft()?;
         for part in [Ok(first), second].into_iter().chain(parts) {
             draft.add(&part?)?;
         }
