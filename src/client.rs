@@ -4,19 +4,28 @@
 //! next one is tried. A server that failed is skipped for a while, longer after each failure, and at least as long as its
 //! `Retry-After` says. Every request may be sent twice without harm: questions change nothing, erasures carry a key, and
 //! events a producer and a sequence. So a failed attempt is only reported when the time for retries is over.
+//!
+//! What will not pass by itself is reported at once: a redirect, a refused certificate, and for questions the error page of a proxy.
 
+mod attempt;
 mod error;
+mod page;
 mod servers;
+mod tls;
 
 pub use error::{Error, Refusal};
+pub use servers::without_secret;
+pub use tls::Trust;
 
 use crate::format::Token;
-use bytes::{Bytes, BytesMut};
+use attempt::{Cause, Reply, attempt};
+use bytes::Bytes;
 use error::in_seconds;
 use reqwest::{RequestBuilder, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use servers::Servers;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,9 +50,6 @@ const GRACE: Duration = Duration::from_secs(1);
 /// After how long without an answer to call the function of [`Client::notifying`].
 const NOTIFY_AFTER: Duration = Duration::from_secs(1);
 
-/// Limit for an answer, in bytes: ten times a page of a thousand hours with a hundred quantiles each.
-const ANSWER_BYTES_MAX: usize = 128 << 20;
-
 /// A client of one cluster.
 #[derive(Debug)]
 pub struct Client {
@@ -54,14 +60,6 @@ pub struct Client {
     /// Gets a line when there is no answer for long; `has_notified` is set until there is one.
     notify: Option<fn(&str)>,
     has_notified: AtomicBool,
-}
-
-/// The body of a refusal.
-#[derive(Deserialize)]
-struct Problem {
-    code: String,
-    #[serde(default)]
-    detail: String,
 }
 
 /// Methods that change something.
@@ -130,23 +128,33 @@ pub struct LineError {
     pub message: String,
 }
 
-/// An answer that ends the retries.
-struct Reply {
-    server: String,
-    status: StatusCode,
-    body: Bytes,
+/// What a request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// Somebody waits for its answer, and loses nothing if it fails.
+    Question,
+    /// It may have been carried out although a proxy says that it failed, so it is worth more attempts.
+    Change,
 }
 
 impl Client {
-    /// A client of the cluster whose nodes serve at `addresses`: `http://host:port` or `host:port`, at least one.
+    /// A client of the cluster whose nodes serve at `addresses`: URLs or `host:port`, at least one.
     pub fn new(addresses: &[String]) -> Result<Client, Error> {
+        Client::trusting(addresses, &Trust::System)
+    }
+
+    /// Like [`Client::new`], with the certificates that it trusts.
+    pub fn trusting(addresses: &[String], trust: &Trust) -> Result<Client, Error> {
         let servers = Servers::new(addresses)?;
         let http = reqwest::Client::builder()
             .no_proxy()
+            // Following one would turn a POST into a GET, or take events elsewhere.
+            .redirect(reqwest::redirect::Policy::none())
+            .tls_backend_preconfigured(trust.config(servers.has_tls()))
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(ATTEMPT_TIMEOUT)
             .build()
-            .expect("a client without TLS and proxies needs nothing that could be missing");
+            .expect("a client with settings of TLS and without proxies needs nothing that could be missing");
         Ok(Client {
             http,
             servers,
@@ -166,13 +174,13 @@ impl Client {
     ///
     /// `timeout`: how long to try; an attempt is cut off then.
     pub async fn ask<T: DeserializeOwned>(&self, path: &str, timeout: Duration) -> Result<T, Error> {
-        self.exchange(|http, base| http.get(format!("{base}{path}")), timeout).await
+        self.exchange(Kind::Question, |http, base| http.get(format!("{base}{path}")), timeout).await
     }
 
     /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
     /// once.
     pub async fn change<T: DeserializeOwned>(&self, method: Method, path: &str, timeout: Duration) -> Result<T, Error> {
-        self.exchange(|http, base| http.request(method.into(), format!("{base}{path}")), timeout).await
+        self.exchange(Kind::Change, |http, base| http.request(method.into(), format!("{base}{path}")), timeout).await
     }
 
     /// Like [`Client::change`], with a body of JSON. All attempts have this `Idempotency-Key`, so it is carried out once.
@@ -188,16 +196,17 @@ impl Client {
             let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
             request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
         };
-        self.exchange(build, timeout).await
+        self.exchange(Kind::Change, build, timeout).await
     }
 
     async fn exchange<T: DeserializeOwned>(
         &self,
+        kind: Kind,
         build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
         timeout: Duration,
     ) -> Result<T, Error> {
         let give_up = Instant::now() + timeout;
-        let reply = self.try_servers(0, 0, build, || give_up).await?;
+        let reply = self.try_servers(kind, 0, 0, build, || give_up).await?;
         if !reply.status.is_success() {
             return Err(reply.refusal());
         }
@@ -222,7 +231,7 @@ impl Client {
             }
         };
         let first = usize::try_from(events.sequence % self.servers.count() as u64).expect("below a usize");
-        let reply = self.try_servers(first, events.body.len(), build, give_up).await?;
+        let reply = self.try_servers(Kind::Change, first, events.body.len(), build, give_up).await?;
         match reply.status {
             // If no line of a body is an event, the status is 400, but the body is still a receipt.
             StatusCode::OK => reply.json(),
@@ -234,6 +243,7 @@ impl Client {
     /// Tries one server after the other until one gives a [`Reply`] or `give_up` has passed.
     async fn try_servers(
         &self,
+        kind: Kind,
         first: usize,
         body_bytes: usize,
         build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
@@ -243,6 +253,7 @@ impl Client {
         let mut last = String::new();
         let mut was_reached = false;
         let mut attempt_max = self.attempt_timeout;
+        let mut hopeless = BTreeSet::new();
         loop {
             // A skipped server is used all the same when only the time for the last attempt is left.
             let (server, usable_at) = self.servers.choose(first);
@@ -257,7 +268,7 @@ impl Client {
             tokio::time::sleep_until(starts_at).await;
             let base = self.servers.base(server);
             let time_left = give_up().saturating_duration_since(Instant::now());
-            let request = build(&self.http, base).timeout((time_left + GRACE).min(attempt_max));
+            let request = build(&self.http, self.servers.url(server)).timeout((time_left + GRACE).min(attempt_max));
             match attempt(base, request).await {
                 Ok(reply) => {
                     self.has_notified.store(false, Ordering::Relaxed);
@@ -267,13 +278,20 @@ impl Client {
                 Err(failed) => {
                     tracing::debug!(server = base, why = %failed.why, "attempt failed");
                     self.servers.failed(server, failed.pause);
-                    was_reached |= failed.was_reached;
+                    was_reached |= failed.cause.was_reached();
+                    let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
+                    if failed.cause == Cause::Lasting || (failed.cause, kind) == (Cause::Proxy, Kind::Question) {
+                        hopeless.insert(server);
+                    }
+                    if hopeless.len() == self.servers.count() {
+                        return Err(Error::Unreachable { server: base.to_owned(), why: failed.why });
+                    }
                     // If the attempt was cut short by the end of the retries, the reason before it says more.
-                    if last.is_empty() || !(failed.is_timeout && time_left < attempt_max) {
+                    if last.is_empty() || !(is_timeout && time_left < attempt_max) {
                         last = format!("{base}: {}", failed.why);
                     }
                     // Only after a timeout: the first attempt must not wait long for a silent server.
-                    if failed.is_timeout {
+                    if is_timeout {
                         let upload = Duration::from_secs(body_bytes as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
                         attempt_max = self.attempt_timeout + upload;
                     }
@@ -298,82 +316,6 @@ impl Client {
             notify(&format!("no answer yet from {last}; trying for {left} more"));
         }
     }
-}
-
-/// Why an attempt failed.
-struct Failed {
-    why: String,
-    /// The pause that `Retry-After` asked for.
-    pause: Duration,
-    /// Whether the attempt took too long.
-    is_timeout: bool,
-    /// Whether the server received the request.
-    was_reached: bool,
-}
-
-/// Makes one attempt at one server.
-async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Failed> {
-    let failed = |error: reqwest::Error| Failed {
-        why: innermost(&error),
-        pause: Duration::ZERO,
-        is_timeout: error.is_timeout(),
-        was_reached: !error.is_connect(),
-    };
-    let mut response = request.send().await.map_err(failed)?;
-    let status = response.status();
-    let pause = retry_after(&response);
-    let mut body = BytesMut::new();
-    while let Some(chunk) = response.chunk().await.map_err(failed)? {
-        if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-            let why = format!("an answer over {ANSWER_BYTES_MAX} bytes");
-            return Err(Failed { why, pause, is_timeout: false, was_reached: true });
-        }
-        body.extend_from_slice(&chunk);
-    }
-    let reply = Reply { server: base.to_owned(), status, body: body.freeze() };
-    let is_later =
-        status.is_server_error() || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
-    let why = || reply.refused().to_string();
-    if is_later { Err(Failed { why: why(), pause, is_timeout: false, was_reached: true }) } else { Ok(reply) }
-}
-
-/// Parses `Retry-After` in seconds. Nodes never send its other form, a date.
-fn retry_after(response: &reqwest::Response) -> Duration {
-    let header = response.headers().get(header::RETRY_AFTER);
-    let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
-    Duration::from_secs(seconds)
-}
-
-impl Reply {
-    fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        serde_json::from_slice(&self.body)
-            .map_err(|error| Error::Foreign { server: self.server.clone(), why: error.to_string() })
-    }
-
-    fn refused(&self) -> Refusal {
-        let status = self.status.as_u16();
-        let problem = serde_json::from_slice(&self.body).unwrap_or_else(|_| Problem {
-            code: format!("http_{status}"),
-            detail: String::from_utf8_lossy(&self.body).chars().take(200).collect(),
-        });
-        Refusal { server: self.server.clone(), status, code: problem.code, detail: problem.detail }
-    }
-
-    fn refusal(&self) -> Error {
-        Error::Refused(Box::new(self.refused()))
-    }
-}
-
-/// The last cause in the chain of errors, such as "connection refused".
-fn innermost(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return "no answer in time".into();
-    }
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 /// Percent-encodes a text for a segment of a path or a value in a query.

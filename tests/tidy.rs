@@ -14,6 +14,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     ("axum", &["src/http/", "src/ingest/http", "src/query/http", "src/admin/http", "src/client", "tests/"]),
     ("clap::", &["src/cli/"]),
     ("reqwest", &["src/client"]),
+    ("rustls", &["src/client/tls.rs"]),
     ("turmoil", &["simulation/"]),
 ];
 

@@ -1,9 +1,10 @@
 //! Flags of the commands that talk to a cluster.
 
-use super::failure::Failure;
+use super::failure::{Exit, Failure};
 use super::process::{quoted, tell, unless_empty};
-use hourmark::client::Client;
+use hourmark::client::{Client, Trust, without_secret};
 use hourmark::domain::parse_duration;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
@@ -11,7 +12,7 @@ const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
 /// Which servers to ask.
 #[derive(Debug, clap::Args)]
 pub struct Connection {
-    /// A node's HTTP address; repeat it or use commas for several: the next is asked when one does not answer
+    /// A node's HTTP address, or a proxy's URL; repeat it or use commas for several: the next is asked when one does not answer
     #[arg(
         short = 's',
         long = "server",
@@ -22,6 +23,9 @@ pub struct Connection {
         default_value = DEFAULT_SERVER
     )]
     servers: Vec<String>,
+    /// For https: a file with the certificate of the CA that has signed the server's [default: the system's CAs]
+    #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CA"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
+    ca: Option<PathBuf>,
 }
 
 impl Connection {
@@ -33,13 +37,19 @@ impl Connection {
     /// What another command needs to ask the same servers, with a blank before it.
     pub fn flags(&self) -> String {
         let usual = std::env::var("HOURMARK_SERVER").unwrap_or_else(|_| DEFAULT_SERVER.to_owned());
-        let servers = self.servers.join(",");
-        if servers == usual { String::new() } else { format!(" --server {}", quoted(&servers)) }
+        let shown: Vec<_> = self.servers.iter().map(|server| without_secret(server)).collect();
+        let servers = (self.servers.join(",") != usual).then(|| format!(" --server {}", quoted(&shown.join(","))));
+        let ca = self.ca.as_ref().map(|ca| format!(" --ca {}", quoted(&ca.to_string_lossy())));
+        servers.into_iter().chain(ca).collect()
     }
 
     /// Creates a client of these servers. It prints a line to stderr when an answer takes long.
     pub fn client(&self) -> Result<Client, Failure> {
-        Ok(Client::new(&self.servers)?.notifying(|line| tell(line)))
+        let read = |ca: &PathBuf| {
+            Trust::read(ca).map_err(|why| Failure::new(Exit::Usage, format!("--ca {}: {why}", ca.display())))
+        };
+        let trust = self.ca.as_ref().map(read).transpose()?.unwrap_or_default();
+        Ok(Client::trusting(&self.servers, &trust)?.notifying(|line| tell(line)))
     }
 }
 

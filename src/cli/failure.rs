@@ -76,7 +76,7 @@ impl From<client::Error> for Failure {
                 (404, "not_found") => {
                     Failure::new(Exit::Failed, format!("{error}\nIs that node older than this program?"))
                 }
-                (400, _) => Failure::new(Exit::Usage, refusal.detail.clone()),
+                (400, code) if code != "http_400" => Failure::new(Exit::Usage, refusal.detail.clone()),
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },
             client::Error::Unavailable { was_reached, .. } => {
@@ -87,6 +87,7 @@ impl From<client::Error> for Failure {
                 };
                 Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
             }
+            client::Error::Unreachable { .. } => Failure::new(Exit::Unavailable, error.to_string()),
             client::Error::Foreign { .. } => Failure::new(
                 Exit::Failed,
                 format!("{error}\nIs --server the HTTP address of a node of this version (not its cluster address)?"),

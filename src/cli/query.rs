@@ -168,12 +168,10 @@ impl Question<'_> {
         let Arguments { app, consistency, after, timeout, .. } = self.arguments;
         let consistency = (*consistency == Consistency::Local).then_some("local");
         let given = parameters.iter().copied().chain([("consistency", consistency), ("after", after.as_deref())]);
-        // URL libraries resolve the path segments `.` and `..`, even when they are percent-encoded.
-        let is_direction = matches!(app.as_str(), "." | "..");
-        let given = given.chain([("app_id", is_direction.then_some(app.as_str()))]);
+        // Not in the path: URL libraries resolve `.` and `..` there, and proxies decode `%2F`.
+        let given = given.chain([("app_id", Some(app.as_str()))]);
         let query: Vec<_> = given.filter_map(|(name, value)| Some(format!("{name}={}", encode(value?)))).collect();
-        let of_app = if is_direction { String::new() } else { format!("/apps/{}", encode(app)) };
-        let path = format!("/v1{of_app}/{what}?{}", query.join("&"));
+        let path = format!("/v1/{what}?{}", query.join("&"));
         Ok(self.client.ask(&path, *timeout).await?)
     }
 }

@@ -98,7 +98,7 @@ async fn ask_all(view: &ClusterView, give_up: Instant) -> Result<(Vec<Replica>, 
     for (node, answer) in join_all(answers).await {
         let answer = match answer {
             Ok(answer) => answer,
-            Err(Error::Unavailable { .. }) => {
+            Err(Error::Unavailable { .. } | Error::Unreachable { .. }) => {
                 silent.push(node.name.clone());
                 continue;
             }

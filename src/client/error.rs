@@ -28,6 +28,14 @@ pub enum Error {
         /// Whether any server received the request.
         was_reached: bool,
     },
+    /// No node can be reached by way of these servers, and waiting would not help.
+    #[error("{server}: {why}")]
+    Unreachable {
+        /// The server that was tried last.
+        server: String,
+        /// What stands in the way.
+        why: String,
+    },
     /// The answer is not one of Hourmark.
     #[error("{server} gave no answer of Hourmark: {why}")]
     Foreign {

@@ -22,7 +22,9 @@ pub struct Servers(Vec<Server>);
 
 #[derive(Debug)]
 struct Server {
-    /// `http://host:port`, without a slash at the end.
+    /// Without a slash at the end.
+    url: String,
+    /// The same without a password.
     base: String,
     health: Mutex<Health>,
 }
@@ -40,9 +42,9 @@ impl Servers {
             return Err(Error::Address { address: String::new(), why: "no server given".into() });
         }
         let server = |address: &String| {
-            let base = base(address).map_err(|why| Error::Address { address: address.clone(), why })?;
+            let url = url(address).map_err(|why| invalid(address, why, addresses))?;
             let health = Health { backoff: Backoff::new(SKIP_MIN, SKIP_MAX), usable_at: Instant::now() };
-            Ok(Server { base, health: Mutex::new(health) })
+            Ok(Server { base: without_secret(&url), url, health: Mutex::new(health) })
         };
         addresses.iter().map(server).collect::<Result<_, _>>().map(Servers)
     }
@@ -52,7 +54,17 @@ impl Servers {
         self.0.len()
     }
 
+    /// Whether any of them speaks TLS.
+    pub fn has_tls(&self) -> bool {
+        self.0.iter().any(|server| server.url.starts_with("https:"))
+    }
+
     /// The URL to which a path is appended.
+    pub fn url(&self, server: usize) -> &str {
+        &self.0[server].url
+    }
+
+    /// What messages call a server.
     pub fn base(&self, server: usize) -> &str {
         &self.0[server].base
     }
@@ -91,13 +103,30 @@ impl fmt::Display for Servers {
     }
 }
 
-/// Completes an address to `http://host:port`.
-fn base(address: &str) -> Result<String, String> {
+/// The error for one of `all` addresses. A comma in a password splits its address, and the first part then has no `@`.
+fn invalid(address: &str, why: String, all: &[String]) -> Error {
+    match all.iter().any(|other| other.contains('@')) && !address.contains('@') {
+        true => {
+            Error::Address { address: "***".to_owned(), why: format!("{why}; in a password, write a comma as %2C") }
+        }
+        false => Error::Address { address: without_secret(address), why },
+    }
+}
+
+/// An address with stars for its user and password, if it has them. It need not be a valid one.
+pub fn without_secret(address: &str) -> String {
+    let Some((before, after)) = address.rsplit_once('@') else { return address.to_owned() };
+    let scheme = before.split_once("://").map_or(String::new(), |(scheme, _)| format!("{scheme}://"));
+    format!("{scheme}***@{after}")
+}
+
+/// Completes an address to a URL.
+fn url(address: &str) -> Result<String, String> {
     let address = address.trim();
     let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
     let url = reqwest::Url::parse(&url).map_err(|error| format!("{error}; write it like http://127.0.0.1:3600"))?;
-    if url.scheme() != "http" {
-        return Err(format!("{} is not spoken here, nodes serve plain http", url.scheme()));
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(format!("{} is not spoken here, only http and https", url.scheme()));
     }
     if url.query().is_some() || url.fragment().is_some() {
         return Err("a server has no query; write it like http://127.0.0.1:3600".into());
@@ -115,12 +144,21 @@ mod tests {
 
     #[test]
     fn addresses_are_taken_as_people_write_them() {
-        assert_eq!(base("127.0.0.1:3600").unwrap(), "http://127.0.0.1:3600");
-        assert_eq!(base("http://node-1:3600/").unwrap(), "http://node-1:3600");
-        assert_eq!(base("http://[::1]:3600").unwrap(), "http://[::1]:3600");
-        assert_eq!(base("http://gateway/hourmark/").unwrap(), "http://gateway/hourmark");
-        for wrong in ["", "https://node-1", "http://", "http://node-1:port", "http://node-1/?x=1"] {
-            assert!(base(wrong).is_err(), "{wrong}");
+        assert_eq!(url("127.0.0.1:3600").unwrap(), "http://127.0.0.1:3600");
+        assert_eq!(url("http://node-1:3600/").unwrap(), "http://node-1:3600");
+        assert_eq!(url("http://[::1]:3600").unwrap(), "http://[::1]:3600");
+        assert_eq!(url("http://gateway/hourmark/").unwrap(), "http://gateway/hourmark");
+        for wrong in ["", "ftp://node-1", "http://", "http://node-1:port", "http://node-1/?x=1"] {
+            assert!(url(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn no_message_has_a_password() {
+        for given in ["ftp://u:secret@host", "http://u:secret@host:port", "http://u:secret,more@host", "u:se/cret@host"]
+        {
+            let error = Servers::new(&given.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap_err().to_string();
+            assert!(!error.contains("cret"), "{error}");
         }
     }
 

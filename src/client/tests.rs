@@ -219,3 +219,49 @@ fn times_are_told_as_they_were() {
         assert_eq!(in_seconds(Duration::from_millis(ms)), text);
     }
 }
+
+#[tokio::test]
+async fn what_a_proxy_answers_is_named_in_one_line_at_once() {
+    let page = |title: &str| format!("<html>\r\n<head><title>{title}</title></head>\r\n<body>…</body></html>");
+    for (status, title, said) in [
+        (302, "Found", "redirects (302 Found) to \"https://login.test/\""),
+        (401, "Sign in", "401 Unauthorized with the page \"Sign in\""),
+        (413, "Too large", "client_max_body_size"),
+        (502, "Bad Gateway", "is a node running behind it?"),
+        (200, "Welcome", "it sent the page \"Welcome\""),
+    ] {
+        let asked = Arc::new(AtomicUsize::new(0));
+        let (counter, page) = (asked.clone(), page(title));
+        let answer = get(async move || {
+            counter.fetch_add(1, Ordering::Relaxed);
+            (StatusCode::from_u16(status).unwrap(), [("location", "https://login.test/?token=secret")], page)
+        });
+        let proxy = format!("http://user:secret@{}", serve(Router::new().route("/x", answer)).await);
+        let error = Client::new(&[proxy]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+        let line = error.to_string();
+        assert!(line.contains(said) && !line.contains(['\n', '<']) && !line.contains("secret"), "{line}");
+        assert_eq!(asked.load(Ordering::Relaxed), 1, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_without_a_node_is_passed_over_and_events_wait_for_it() {
+    let asked = Arc::new(AtomicUsize::new(0));
+    let restarting = post(async move || match asked.fetch_add(1, Ordering::Relaxed) {
+        0 | 1 => (StatusCode::BAD_GATEWAY, ""),
+        _ => (StatusCode::OK, r#"{"accepted":1,"duplicate":0,"rejected":0}"#),
+    });
+    let router = Router::new().route("/v1/events", restarting).route("/x", get(async || StatusCode::BAD_GATEWAY));
+    let (proxy, node) = (serve(router).await, serve(Router::new().route("/x", get(async || "7"))).await);
+    let both = Client::new(&[proxy.clone(), node]).unwrap();
+    assert_eq!(both.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap(), 7);
+    let give_up = soon();
+    assert_eq!(Client::new(&[proxy]).unwrap().send(&events("{}"), || give_up).await.unwrap().accepted, 1);
+}
+
+#[tokio::test]
+async fn a_server_that_speaks_no_tls_is_named_at_once() {
+    let plain = format!("https://{}", serve(Router::new()).await);
+    let error = Client::new(&[plain]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not speak TLS")), "{error}");
+}

@@ -1,6 +1,7 @@
 //! Runs a whole node in this process, with smaller values than the settings allow.
 
 use super::*;
+use crate::client::{Client, Events};
 use std::path::Path;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -52,11 +53,12 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
         ..Config::default()
     };
     let node = start(directory.path(), config).await;
-    let client = reqwest::Client::new();
+    let client = Client::new(std::slice::from_ref(&node.http)).unwrap();
     for round in 0..150 {
-        let post = client.post(format!("http://{}/v1/events", node.http)).body(body(round, 2000));
-        let answer = post.header("content-type", "application/x-ndjson").send().await.unwrap();
-        assert_eq!(answer.status(), 200);
+        let (body, media_type) = (body(round, 2000).into(), "application/x-ndjson");
+        let events = Events { body, media_type, encoding: None, producer: "p", sequence: round, errors_max: 0 };
+        let give_up = Instant::now() + Duration::from_secs(30);
+        assert_eq!(client.send(&events, || give_up).await.unwrap().accepted, 2000);
     }
     let segments = || std::fs::read_dir(directory.path().join("log")).unwrap().count();
     let deadline = Instant::now() + Duration::from_secs(30);
@@ -65,7 +67,7 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
         assert!(Instant::now() < deadline, "{} segments", segments());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let summary = format!("http://{}/v1/apps/a/summary?from=2023-11-14&to=2023-11-16", node.http);
-    let summary: serde_json::Value = client.get(summary).send().await.unwrap().json().await.unwrap();
+    let summary = "/v1/apps/a/summary?from=2023-11-14&to=2023-11-16";
+    let summary: serde_json::Value = client.ask(summary, Duration::from_secs(30)).await.unwrap();
     assert_eq!(summary["count"], 300_000);
 }

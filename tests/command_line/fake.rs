@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -43,8 +43,8 @@ impl Fake {
         let state = Arc::new(Mutex::new(Memory { addresses: vec![address.clone()], ..Memory::default() }));
         let router = Router::new()
             .route("/v1/events", post(take))
-            .route("/v1/apps/{app}/hours", get(hours))
-            .route("/v1/apps/{app}/summary", get(summary))
+            .route("/v1/hours", get(hours))
+            .route("/v1/summary", get(summary))
             .route("/v1/cluster", get(cluster_view))
             .route(
                 "/v1/digest",
@@ -161,7 +161,8 @@ fn rollup(extra: &[(&str, Value)]) -> Value {
     rollup
 }
 
-async fn hours(Path(app): Path<String>, Query(parameters): Query<BTreeMap<String, String>>) -> Response {
+async fn hours(Query(parameters): Query<BTreeMap<String, String>>) -> Response {
+    let app = &parameters["app_id"];
     let hour = |name: &str| rollup(&[("hour", name.into()), ("state", "open".into())]);
     let page = match (app.as_str(), parameters.get("cursor").map(String::as_str)) {
         ("check out/1", None) => {
@@ -174,8 +175,8 @@ async fn hours(Path(app): Path<String>, Query(parameters): Query<BTreeMap<String
     page.to_string().into_response()
 }
 
-async fn summary(Path(app): Path<String>, Query(parameters): Query<BTreeMap<String, String>>) -> String {
-    assert_eq!(app, "check out/1");
+async fn summary(Query(parameters): Query<BTreeMap<String, String>>) -> String {
+    assert_eq!(parameters["app_id"], "check out/1");
     let border = |name| parameters.get(name).map_or("", String::as_str);
     rollup(&[("asked", format!("{}..{}", border("from"), border("to")).into())]).to_string()
 }

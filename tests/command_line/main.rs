@@ -117,7 +117,7 @@ async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
         (&["send", "-", "--timeout", "soon"], "soon"),
         (&["send", "-", "--resume-at", "3"], "--producer"),
         (&["send", "-", "--format", "binary", "--body-bytes", "5MiB"], "4MiB"),
-        (&["status", "--server", "https://a:1"], "https"),
+        (&["status", "--server", "ftp://127.0.0.1:1"], "ftp"),
         (&["start", "--config", &config], "max_futur"),
         (&["start", "--max-future", "10"], "max_future"),
         (&["start", "--cluster-addr", "0.0.0.0:3601"], "cluster_addr"),

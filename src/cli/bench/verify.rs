@@ -88,7 +88,7 @@ impl Work for Check<'_> {
         let (app, from, last) = self.questions[index];
         let to = Hour(last.0.min(from.0 + HOURS_MAX - 1) + 1);
         let app = encode(&self.apps[app]);
-        let path = format!("/v1/apps/{app}/hours?from={from}&to={to}&limit={HOURS_MAX}&q={QUANTILES}");
+        let path = format!("/v1/hours?app_id={app}&from={from}&to={to}&limit={HOURS_MAX}&q={QUANTILES}");
         head.extend_from_slice(format!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n").as_bytes());
         Bytes::new()
     }

@@ -113,7 +113,10 @@ pub fn address(url: &str) -> Result<String, String> {
     let address = rest.strip_suffix('/').unwrap_or(rest);
     let is_host = |host: &str| !host.is_empty() && !host.contains('/');
     let is_address = address.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
-    if is_address { Ok(address.to_owned()) } else { Err(format!("{url:?} is not like http://host:port")) }
+    match is_address && !url.contains('@') {
+        true => Ok(address.to_owned()),
+        false => Err(format!("{:?} is not like http://host:port", hourmark::client::without_secret(url))),
+    }
 }
 
 #[cfg(test)]

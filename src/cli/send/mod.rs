@@ -422,7 +422,7 @@ impl Flow<'_> {
                     _ => "",
                 };
                 // Not [`Exit::Usage`]: no flag is wrong if a node refuses events.
-                let is_unavailable = matches!(error, Error::Unavailable { .. });
+                let is_unavailable = matches!(error, Error::Unavailable { .. } | Error::Unreachable { .. });
                 let exit = if is_unavailable { Exit::Unavailable } else { Exit::Failed };
                 Err(Failure::new(exit, format!("lines {first_line} to {last_line} of {}: {error}{hint}", self.input)))
             }

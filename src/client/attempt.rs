@@ -1,0 +1,157 @@
+//! One attempt at one server, and what its answer means.
+
+use super::error::{Error, Refusal};
+use super::servers::without_secret;
+use super::{page, tls};
+use bytes::{Bytes, BytesMut};
+use reqwest::{RequestBuilder, StatusCode, header};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// Limit for an answer, in bytes: ten times a page of a thousand hours with a hundred quantiles each.
+const ANSWER_BYTES_MAX: usize = 128 << 20;
+
+/// An answer that ends the retries.
+pub struct Reply {
+    server: String,
+    pub status: StatusCode,
+    body: Bytes,
+}
+
+/// An attempt that has failed.
+pub struct Failed {
+    pub why: String,
+    /// The pause that `Retry-After` asked for.
+    pub pause: Duration,
+    pub cause: Cause,
+}
+
+/// The kinds of failures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// Nothing took the connection.
+    Unconnected,
+    /// The attempt took too long.
+    Timeout { was_connected: bool },
+    /// The connection broke, or a node says to come back later.
+    Passing,
+    /// Something in front of the nodes says that it has no answer, and not when it will have one.
+    Proxy,
+    /// This server will never answer otherwise.
+    Lasting,
+}
+
+impl Cause {
+    /// Whether a node may have received the request.
+    pub fn was_reached(self) -> bool {
+        matches!(self, Cause::Timeout { was_connected: true } | Cause::Passing | Cause::Proxy)
+    }
+}
+
+/// The body of a refusal.
+#[derive(Deserialize)]
+struct Problem {
+    code: String,
+    #[serde(default)]
+    detail: String,
+}
+
+/// Makes one attempt at the server that messages call `base`.
+pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Failed> {
+    let mut response = request.send().await.map_err(|error| broken(&error))?;
+    let (status, pause) = (response.status(), retry_after(&response));
+    if let Some(target) = response.headers().get(header::LOCATION).filter(|_| status.is_redirection()) {
+        let target = String::from_utf8_lossy(target.as_bytes());
+        let target = without_secret(target.split('?').next().unwrap_or_default());
+        let why = format!("it redirects ({status}) to {target:?}; name the address that serves Hourmark itself");
+        return Err(Failed { why, pause, cause: Cause::Lasting });
+    }
+    let mut body = BytesMut::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| broken(&error))? {
+        if body.len() + chunk.len() > ANSWER_BYTES_MAX {
+            let why = format!("an answer over {ANSWER_BYTES_MAX} bytes");
+            return Err(Failed { why, pause, cause: Cause::Passing });
+        }
+        body.extend_from_slice(&chunk);
+    }
+    let reply = Reply { server: base.to_owned(), status, body: body.freeze() };
+    if !status.is_server_error() && !matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) {
+        return Ok(reply);
+    }
+    Err(match reply.problem() {
+        Some(refusal) => Failed { why: refusal.to_string(), pause, cause: Cause::Passing },
+        None => {
+            Failed { why: reply.foreign(), pause, cause: if pause.is_zero() { Cause::Proxy } else { Cause::Passing } }
+        }
+    })
+}
+
+/// An attempt that has no whole answer.
+fn broken(error: &reqwest::Error) -> Failed {
+    let (why, cause) = match tls::explain(error).filter(|_| error.is_connect()) {
+        Some(why) => (why, Cause::Lasting),
+        None if error.is_timeout() => {
+            ("no answer in time".into(), Cause::Timeout { was_connected: !error.is_connect() })
+        }
+        None => (innermost(error), if error.is_connect() { Cause::Unconnected } else { Cause::Passing }),
+    };
+    Failed { why, pause: Duration::ZERO, cause }
+}
+
+/// The last cause in the chain of errors, such as "connection refused".
+fn innermost(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
+
+/// Parses `Retry-After` in seconds. Nodes never send its other form, a date.
+fn retry_after(response: &reqwest::Response) -> Duration {
+    let header = response.headers().get(header::RETRY_AFTER);
+    let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
+    Duration::from_secs(seconds)
+}
+
+impl Reply {
+    /// Its body, which must be JSON of this type.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        serde_json::from_slice(&self.body).map_err(|error| {
+            let is_json = error.is_data() && self.body.trim_ascii_start().starts_with(b"{");
+            let why = if is_json { error.to_string() } else { format!("it sent {}", page::quote(&self.body)) };
+            Error::Foreign { server: self.server.clone(), why }
+        })
+    }
+
+    /// The error for a status that is no success.
+    pub fn refusal(&self) -> Error {
+        let refusal = self.problem().unwrap_or_else(|| self.refused(None, self.foreign()));
+        Error::Refused(Box::new(refusal))
+    }
+
+    /// The refusal, if it is a node's.
+    fn problem(&self) -> Option<Refusal> {
+        let Problem { code, detail } = serde_json::from_slice(&self.body).ok()?;
+        Some(self.refused(Some(code), detail))
+    }
+
+    fn refused(&self, code: Option<String>, detail: String) -> Refusal {
+        let status = self.status.as_u16();
+        Refusal { server: self.server.clone(), status, code: code.unwrap_or_else(|| format!("http_{status}")), detail }
+    }
+
+    /// Describes a refusal that is not a node's.
+    fn foreign(&self) -> String {
+        let advice = match self.status {
+            StatusCode::UNAUTHORIZED => "; write its user and password into the URL: https://USER:PASSWORD@HOST",
+            StatusCode::NOT_FOUND => "; is a prefix missing in the URL?",
+            StatusCode::PAYLOAD_TOO_LARGE => {
+                "; raise its limit for bodies (nginx: client_max_body_size), or send smaller ones"
+            }
+            StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => "; is a node running behind it?",
+            _ => "",
+        };
+        format!("a proxy or another server answers {} with {}{advice}", self.status, page::quote(&self.body))
+    }
+}
