@@ -11,7 +11,7 @@ use std::thread;
 const SEEDS: u64 = 200;
 
 /// Seeds that find a rare bug, and are tried first to save minutes.
-const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 9), ("hands-over-blindly", 24), ("answers-again", 42)];
+const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 19), ("answers-again", 66)];
 
 /// A bug, the scenario in which it shows soonest, and the invariant that must find it.
 const BUGS: &[(&str, &str, &str)] = &[

@@ -34,18 +34,21 @@ pub struct ClusterAnswer {
 
 /// Settings that all nodes of a cluster share.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(default)]
 pub struct SettingsAnswer {
     /// Limit for the relative error of a quantile; with up to 64 values quantiles are exact.
+    #[serde(default)]
     #[schema(required, example = 0.01)]
     pub relative_accuracy: f64,
     /// How long after its end an hour is kept open, in ms of event time.
+    #[serde(default)]
     #[schema(required, example = 3600000)]
     pub lateness_ms: u64,
     /// How many partitions there are.
+    #[serde(default)]
     #[schema(required, example = 6)]
     pub partitions: usize,
     /// How many replicas each partition should have, if there are enough nodes.
+    #[serde(default)]
     #[schema(required, example = 3)]
     pub replication_factor: u8,
 }

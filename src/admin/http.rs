@@ -12,6 +12,7 @@ mod state;
 
 use super::answers::{ClusterAnswer, DigestAnswer, NodeAnswer, PartitionAnswer, QuarantineAnswer};
 use super::source::{Progress, Source};
+use crate::http::description::Binary;
 use crate::http::{Endpoints, Problem};
 use crate::metrics::{Exposition, Metrics};
 use axum::extract::rejection::PathRejection;
@@ -24,6 +25,8 @@ use cluster::{NodeId, PartitionId, PartitionStatus};
 use futures::future::join_all;
 use serde::Serialize;
 use state::{Admin, RETRY_AFTER};
+use std::num::ParseIntError;
+use std::str::FromStr;
 use std::sync::Arc;
 use utoipa::{OpenApi, ToSchema};
 
@@ -187,7 +190,7 @@ async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineAnswer>
         ("offset" = u64, Path, description = "Where it stood in the log")
     ),
     responses(
-        (status = 200, description = "The entry as it stood in the log", body = Vec<u8>, content_type = "application/octet-stream"),
+        (status = 200, description = "The entry as it stood in the log", body = Binary, content_type = "application/octet-stream"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`not_found`", body = Problem, content_type = "application/problem+json"),
         (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
@@ -197,16 +200,26 @@ async fn quarantined_entry(
     State(admin): State<Admin>,
     path: Result<Path<(String, String)>, PathRejection>,
 ) -> Result<Response, Problem> {
-    let Path((partition, offset)) = path.map_err(|error| Problem::bad_parameter("partition", error.body_text()))?;
-    let not_a_number = |name, text: &str| Problem::bad_parameter(name, format!("{text:?} is not its number"));
-    let id = partition.parse().map(PartitionId).map_err(|_| not_a_number("partition", &partition))?;
-    let place = offset.parse().map_err(|_| not_a_number("offset", &offset))?;
-    match admin.source.quarantined_payload(id, place).await.map_err(unreadable)? {
-        Some(bytes) => Ok(([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()),
-        None => {
-            let detail = format!("this node has no quarantined entry at offset {place} of partition {id}");
-            Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail))
+    let Path((partition, offset)) = path.map_err(|_| Problem::unreadable_path("partition"))?;
+    let payload = match (number("partition", &partition)?, number("offset", &offset)?) {
+        (Some(id), Some(place)) => {
+            admin.source.quarantined_payload(PartitionId(id), place).await.map_err(unreadable)?
         }
+        _ => None,
+    };
+    let payload = payload.ok_or_else(|| {
+        let detail = format!("this node has no quarantined entry at offset {offset} of partition {partition}");
+        Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
+    })?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], payload).into_response())
+}
+
+/// Reads a number in a path; `None` if it is so large that nothing has it.
+fn number<T: FromStr<Err = ParseIntError>>(name: &str, text: &str) -> Result<Option<T>, Problem> {
+    match text.parse() {
+        Ok(number) => Ok(Some(number)),
+        Err(_) if text.bytes().all(|byte| byte.is_ascii_digit()) => Ok(None),
+        Err(_) => Err(Problem::bad_parameter(name, format!("{text:?} is not a whole number from 0 on"))),
     }
 }
 

@@ -23,6 +23,8 @@ pub struct Config {
     pub cluster_addr: String,
     /// Cluster addresses of members of the cluster to enter; empty starts a cluster of its own.
     pub join: Vec<String>,
+    /// Origins whose pages may ask and send events.
+    pub cors_origins: Vec<String>,
     /// What people call the node; empty is the name it had before, or else [`Config::first_name`].
     pub node_name: String,
     /// How far ahead of this node's clock an event may be; `None` is no limit.
@@ -80,6 +82,7 @@ impl Default for Config {
             http_addr: "127.0.0.1:3600".into(),
             cluster_addr: "127.0.0.1:3601".into(),
             join: Vec::new(),
+            cors_origins: Vec::new(),
             node_name: String::new(),
             max_future: Some(Duration::from_millis(CLOCK_AHEAD_MAX_MS)),
             event_age_max: None,
@@ -129,6 +132,7 @@ enum Kind {
     Text(fn(&mut Config) -> &mut String),
     Address(fn(&mut Config) -> &mut String),
     Addresses(fn(&mut Config) -> &mut Vec<String>),
+    Origins(fn(&mut Config) -> &mut Vec<String>),
     Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
     DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
     Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
@@ -193,6 +197,15 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "the name it had before; at first `node-` and the port of `http_addr`",
         is_basic: true,
         kind: Kind::Text(|config| &mut config.node_name),
+    },
+    Setting {
+        name: "cors_origins",
+        what: "Origins of web pages that may ask and send events from a browser. No page of another origin may erase, or change \
+               the cluster.",
+        why: "none, because any page that somebody opens could otherwise reach a node on their machine or network",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Origins(|config| &mut config.cors_origins),
     },
     Setting {
         name: "max_future",
@@ -422,7 +435,7 @@ impl Setting {
         let mut config = Config::default();
         match &self.kind {
             Kind::Text(field) | Kind::Address(field) => field(&mut config).clone(),
-            Kind::Addresses(field) => field(&mut config).join(","),
+            Kind::Addresses(field) | Kind::Origins(field) => field(&mut config).join(","),
             Kind::Duration(field, _) => format_duration(*field(&mut config)),
             Kind::DurationOrOff(field, _) => field(&mut config).map_or("off".into(), format_duration),
             Kind::Bytes(field, _) => format_bytes(*field(&mut config)),
@@ -440,6 +453,7 @@ impl Setting {
             Kind::Text(_) => "a text that is not empty".into(),
             Kind::Address(_) => "`host:port`; port 0 takes a free one".into(),
             Kind::Addresses(_) => "a list of `host:port`".into(),
+            Kind::Origins(_) => "a list of origins like `https://example.com:8443`, or `*` for all".into(),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
             Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
             Kind::Bytes(_, range) => {
@@ -456,6 +470,7 @@ impl Setting {
             Kind::Text(_) if self.name == "data_dir" => "DIR",
             Kind::Text(_) => "TEXT",
             Kind::Address(_) | Kind::Addresses(_) => "HOST:PORT",
+            Kind::Origins(_) => "ORIGIN",
             Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
             Kind::Bytes(..) => "SIZE",
             Kind::Integer(..) | Kind::Ratio(..) => "NUMBER",
@@ -464,12 +479,12 @@ impl Setting {
 
     /// Whether its value is a number, size or duration. Then `-1` is an invalid value and not another flag.
     pub fn is_quantity(&self) -> bool {
-        !matches!(self.kind, Kind::Text(_) | Kind::Address(_) | Kind::Addresses(_))
+        !matches!(self.kind, Kind::Text(_) | Kind::Address(_)) && !self.is_list()
     }
 
     /// Whether it takes several values.
     pub fn is_list(&self) -> bool {
-        matches!(self.kind, Kind::Addresses(_))
+        matches!(self.kind, Kind::Addresses(_) | Kind::Origins(_))
     }
 
     /// Parses `values` and sets its field. The error describes the valid values.
@@ -484,23 +499,20 @@ impl Setting {
     }
 
     fn set_list(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
-        let Kind::Addresses(field) = &self.kind else { unreachable!("only addresses are a list") };
-        let addresses: Vec<String> =
-            values.iter().flat_map(|value| value.split(',')).map(|address| address.trim().to_owned()).collect();
-        match addresses.iter().find(|address| port(address).is_none_or(|port| port == 0)) {
-            Some(address) => Err(format!("{address:?} is not host:port, such as 10.0.0.5:3601")),
-            None => {
-                *field(config) = addresses;
-                Ok(())
-            }
+        let items = values.iter().flat_map(|value| value.split(',')).map(str::trim);
+        match &self.kind {
+            Kind::Addresses(field) => *field(config) = items.map(member_address).collect::<Result<_, _>>()?,
+            Kind::Origins(field) => *field(config) = items.map(origin).collect::<Result<_, _>>()?,
+            _ => unreachable!("{} is no list", self.name),
         }
+        Ok(())
     }
 
     fn set_one(&self, config: &mut Config, text: &str) -> Option<()> {
         match &self.kind {
             Kind::Text(field) => *field(config) = (!text.is_empty()).then(|| text.to_owned())?,
             Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,
-            Kind::Addresses(_) => return None,
+            Kind::Addresses(_) | Kind::Origins(_) => return None,
             Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,
             Kind::DurationOrOff(field, _) if text == "off" => *field(config) = None,
             Kind::DurationOrOff(field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
@@ -514,6 +526,27 @@ impl Setting {
 
 fn within<T: PartialOrd>(value: T, range: &RangeInclusive<T>) -> Option<T> {
     range.contains(&value).then_some(value)
+}
+
+fn member_address(text: &str) -> Result<String, String> {
+    match port(text) {
+        Some(1..) => Ok(text.to_owned()),
+        _ => Err(format!("{text:?} is not host:port, such as 10.0.0.5:3601")),
+    }
+}
+
+/// An origin as browsers write it: in lower case, without a slash at the end or the scheme's own port.
+fn origin(text: &str) -> Result<String, String> {
+    let lower = text.trim_end_matches('/').to_lowercase();
+    let is_host = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c));
+    match lower.split_once("://") {
+        None if lower == "*" => Ok(lower),
+        Some((scheme, host)) if !scheme.is_empty() && !host.is_empty() && is_host(host) => {
+            let own_port = if scheme == "https" { ":443" } else { ":80" };
+            Ok(lower.strip_suffix(own_port).unwrap_or(&lower).to_owned())
+        }
+        _ => Err(format!("{text:?} is not an origin like https://example.com:8443, without a path, nor *")),
+    }
 }
 
 /// The port of `host:port`; `None` if the text is no such address.

@@ -52,6 +52,8 @@ pub struct Estimate {
     pub low_ms: f64,
     /// The true value is not above this.
     pub high_ms: f64,
+    /// The true value, if it is known. A double cannot hold all digits of a long one.
+    pub exact: Option<ResponseTime>,
 }
 
 impl Rollup {
@@ -249,6 +251,7 @@ impl Rollup {
             value_ms: estimate_ms.clamp(min, max),
             low_ms: (estimate_ms / (1.0 + accuracy) * (1.0 - EDGE_SLACK)).clamp(min, max),
             high_ms: (estimate_ms / (1.0 - accuracy) * (1.0 + EDGE_SLACK)).clamp(min, max),
+            exact: None,
         }
     }
 }
@@ -256,7 +259,7 @@ impl Rollup {
 impl Estimate {
     fn exact(value: ResponseTime) -> Estimate {
         let value_ms = value.as_ms();
-        Estimate { value_ms, low_ms: value_ms, high_ms: value_ms }
+        Estimate { value_ms, low_ms: value_ms, high_ms: value_ms, exact: Some(value) }
     }
 }
 
@@ -276,7 +279,7 @@ mod tests {
         let config = SketchConfig::default();
         let rollup = rollup_of(&[3_000_000, 1_000_000, 2_000_000, 10_000_000], &config);
         let median = rollup.quantiles(&[Quantile::MEDIAN], &config)[0];
-        assert_eq!(median, Estimate { value_ms: 2.0, low_ms: 2.0, high_ms: 2.0 });
+        assert_eq!(median, Estimate { value_ms: 2.0, low_ms: 2.0, high_ms: 2.0, exact: Some(ResponseTime(2_000_000)) });
         assert_eq!(rollup.average_ms(), 4.0);
         assert_eq!((rollup.min().as_ms(), rollup.max().as_ms()), (1.0, 10.0));
     }

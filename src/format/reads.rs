@@ -49,7 +49,7 @@ pub struct StoredAt {
     pub consumed: Option<Offset>,
     /// Event time reached, in ms since the Unix epoch.
     pub watermark_ms: u64,
-    /// Time since `consumed` moved, or since the replica last knew of no event after it.
+    /// The rows have all events that were acked so long ago.
     pub age: Duration,
     /// The revision of an hour that has no stored rollup: above that of all that were erased.
     pub revision_floor: u64,

@@ -1,18 +1,23 @@
 //! Gives every request an answer, also when its handler panics or takes too long.
 
+use super::EVENTS_PATH;
+use super::compression::{self, Encoding};
 use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
 use axum::body::Body;
-use axum::http::{Request, Response, StatusCode, header};
+use axum::http::request::Parts;
+use axum::http::{Method, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use cluster::environment::read_lock;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hyper::body::{Body as _, Incoming};
 use std::convert::Infallible;
+use std::future::ready;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// Answers one request, then reads and discards the rest of its body.
@@ -22,20 +27,48 @@ pub fn answer(
 ) -> impl Future<Output = Result<Response<Body>, Infallible>> + Send + use<> {
     let (head, body) = request.into_parts();
     let body = (!body.is_end_stream()).then(|| SharedBody::new(body, &head.headers));
-    let request = Request::from_parts(head, body.clone().map_or_else(Body::empty, Body::new));
+    let (origin, encoding) = (context.origins.allowed(&head), Encoding::wanted(&head.headers));
+    // HTTP/2 cannot linger, and some of its clients drop an answer that cuts their request off.
+    let drain_bytes_max = if head.version == Version::HTTP_2 { u64::MAX } else { context.limits.drain_bytes_max };
     // Begun here, and boxed: every open connection has room for the future below, which therefore holds no request.
-    let begun = catch_unwind(AssertUnwindSafe(|| read_lock(&context.routes).answer(request)));
+    let begun = match context.origins.intercept(&head).or_else(|| without_length(&head)) {
+        Some(response) => Ok(ready(response).boxed()),
+        None => {
+            let request = Request::from_parts(head, body.clone().map_or_else(Body::empty, Body::new));
+            catch_unwind(AssertUnwindSafe(|| read_lock(&context.routes).answer(request)))
+        }
+    };
     let context = context.clone();
     async move {
-        let response = handle(&context, begun).await;
+        let mut response = handle(&context, begun).await;
+        if let Some(encoding) = encoding.filter(|_| compression::is_worthwhile(&response)) {
+            response = Box::pin(compression::compress(response, encoding, &context.environment.tasks)).await;
+        }
         // After a timeout, the client gets no more time to send the rest of the body.
         if let Some(body) = body
             && response.status() != StatusCode::REQUEST_TIMEOUT
         {
-            body.drain(context.limits.drain_bytes_max, context.limits.drain_timeout).await;
+            body.drain(drain_bytes_max, context.limits.drain_timeout).await;
         }
+        context.origins.mark(response.headers_mut(), origin);
         Ok(with_date(response, &context))
     }
+}
+
+/// Refuses events that are meant to end with their connection. HTTP takes such a body for empty, so they would be lost without a word.
+///
+/// On a connection that is kept, a request without a length is what some libraries make of an empty body.
+fn without_length(head: &Parts) -> Option<Response<Body>> {
+    let has = |name| head.headers.contains_key(name);
+    let is_unknown = head.method == Method::POST && !has(header::CONTENT_LENGTH) && !has(header::TRANSFER_ENCODING);
+    let closes =
+        || head.headers.get(header::CONNECTION).is_some_and(|how| how.as_bytes().eq_ignore_ascii_case(b"close"));
+    (is_unknown && (head.version == Version::HTTP_10 || closes()) && head.uri.path() == EVENTS_PATH).then(|| {
+        let detail =
+            "say where the body ends, with Content-Length or Transfer-Encoding: chunked; nothing of it was read";
+        let problem = Problem::new(StatusCode::LENGTH_REQUIRED, "length_required", detail);
+        ([(header::CONNECTION, "close")], problem).into_response()
+    })
 }
 
 /// Answers `500` if the handler panics, and `408` if it takes too long.
@@ -59,8 +92,14 @@ async fn handle(context: &Context, begun: std::thread::Result<BoxFuture<'static,
     }
 }
 
+/// The answer of a server that has as many connections as it may.
+pub fn busy(context: &Context) -> Response<Body> {
+    let problem = Problem::unavailable("this node serves as many connections as it can", Duration::from_secs(1));
+    with_date(problem.into_response(), context)
+}
+
 /// Sets `Date` from the node's own clock; hyper would read the operating system's.
-pub fn with_date(mut response: Response<Body>, context: &Context) -> Response<Body> {
+fn with_date(mut response: Response<Body>, context: &Context) -> Response<Body> {
     response.headers_mut().insert(header::DATE, context.date());
     response
 }

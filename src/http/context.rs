@@ -2,6 +2,7 @@
 
 use super::date::Dates;
 use super::limits::Limits;
+use super::origins::Origins;
 use super::routes::Routes;
 use axum::http::HeaderValue;
 use cluster::environment::Environment;
@@ -13,6 +14,7 @@ pub struct Context {
     pub routes: Arc<RwLock<Routes>>,
     pub environment: Environment,
     pub limits: Limits,
+    pub origins: Origins,
     pub connections: Arc<Semaphore>,
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,

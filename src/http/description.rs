@@ -1,9 +1,14 @@
 //! The parts of the OpenAPI description that all operations have in common.
 
 use super::error::{PROBLEM_MEDIA_TYPE, Problem};
-use utoipa::openapi::path::Operation;
-use utoipa::openapi::schema::{ObjectBuilder, Type};
+use utoipa::openapi::path::{Operation, Parameter};
+use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::openapi::{ContentBuilder, Header, HeaderBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
+
+/// Bytes that are no text.
+#[derive(utoipa::ToSchema)]
+#[schema(value_type = String, format = Binary)]
+pub struct Binary(#[allow(dead_code, reason = "only its schema is used")] Vec<u8>);
 
 /// Describes a response header.
 pub fn header(kind: Type, description: &str) -> RefOr<Header> {
@@ -26,10 +31,15 @@ pub fn operations(api: &mut OpenApi) -> impl Iterator<Item = &mut Operation> {
     items.flat_map(|item| [&mut item.get, &mut item.post, &mut item.put, &mut item.delete]).flatten()
 }
 
-/// Adds the refusals that every operation may answer with, and their `Retry-After` header.
+/// Adds the refusals that every operation may answer with and their `Retry-After` header, and gives each parameter one type.
 pub fn complete(api: &mut OpenApi) {
     let retry_after = header(Type::Integer, "Seconds after which to come back");
     for operation in operations(api) {
+        for parameter in operation.parameters.iter_mut().flatten() {
+            if let RefOr::T(Parameter { schema: Some(RefOr::T(Schema::Object(schema))), .. }) = parameter {
+                forbid_null(&mut schema.schema_type);
+            }
+        }
         for answer in answers(operation, &["429", "503"]) {
             answer.headers.insert("Retry-After".to_owned(), retry_after.clone());
         }
@@ -37,9 +47,19 @@ pub fn complete(api: &mut OpenApi) {
     }
 }
 
+/// utoipa lets a header that may be left out be null, which no header can be. Generated clients then fail to send it.
+fn forbid_null(kind: &mut SchemaType) {
+    if let SchemaType::Array(kinds) = kind
+        && let [only, Type::Null] = &kinds[..]
+    {
+        *kind = only.clone().into();
+    }
+}
+
 fn any_refusal() -> Response {
     let description = "Any request may meet `503` (`not_ready`: the node is starting, or `unavailable`: it serves as many \
-                       connections as it can; with `Retry-After`), `408` (`request_timeout`) or `500` (`internal`)";
+                       connections as it can; with `Retry-After`), `403` (`foreign_origin`), `408` \
+                       (`request_timeout`), `411` (`length_required`) or `500` (`internal`)";
     let schema = Ref::from_schema_name(<Problem as utoipa::ToSchema>::name());
     let content = ContentBuilder::new().schema(Some(schema)).build();
     ResponseBuilder::new().description(description).content(PROBLEM_MEDIA_TYPE, content).build()

@@ -2,7 +2,7 @@
 //!
 //! Most clients send all of a body before they read a byte of the answer. A server that answers early and closes makes them
 //! fail in the middle of sending, with a broken pipe and no answer. So what a handler left unread is read and discarded,
-//! within limits. Beyond them the connection closes.
+//! within limits, and the connection serves the next request. Beyond them the answer is sent first, and the connection [`linger`]s.
 
 use axum::http::{HeaderMap, header};
 use bytes::Bytes;
@@ -13,6 +13,20 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+/// How long a client may pause while what it sends is discarded.
+const LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Ends a connection, but reads until the client has, too. Closing with unread bytes would reset it, and the last answer with it.
+pub async fn linger(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    // hyper has done this already, unless the request was malformed.
+    let _ = stream.shutdown().await;
+    let mut discarded = Vec::with_capacity(16 << 10);
+    while let Ok(Ok(1..)) = tokio::time::timeout(LINGER_PAUSE_MAX, stream.read_buf(&mut discarded)).await {
+        discarded.clear();
+    }
+}
 
 /// A request's body, shared with its handler, so that the rest can be read when the handler is done.
 #[derive(Clone)]
@@ -46,7 +60,6 @@ impl SharedBody {
                 }
             }
         };
-        // If it takes longer, the connection closes, and the client may miss the answer.
         let _ = tokio::time::timeout(time_max, read).await;
     }
 

@@ -73,9 +73,20 @@ impl Problem {
         }
     }
 
+    /// `400` `bad_parameter`: the parameter `name` in the path cannot be decoded.
+    pub fn unreadable_path(name: &str) -> Problem {
+        Problem::bad_parameter(name, "the path is not percent-encoded UTF-8")
+    }
+
     /// `503` `unavailable`: no leader, no majority or no answer in time. Always safe to ask again after `retry_after`.
     pub fn unavailable(detail: impl Into<String>, retry_after: Duration) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail).retry_after(retry_after)
+    }
+
+    /// The response for a refusal whose body has more fields than those of a problem.
+    pub fn with_more(status: StatusCode, body: &impl Serialize) -> Response {
+        let headers = [(header::CONTENT_TYPE, PROBLEM_MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")];
+        (status, headers, serde_json::to_vec(body).expect("strings and numbers always serialize")).into_response()
     }
 
     /// The same refusal with a `Retry-After` header, rounded up to whole seconds.
@@ -89,13 +100,9 @@ impl Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let body = serde_json::to_vec(&self).expect("strings and a number always serialize");
-        let mut response = (status, body).into_response();
-        let headers = response.headers_mut();
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_MEDIA_TYPE));
-        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        let mut response = Problem::with_more(status, &self);
         if let Some(seconds) = self.retry_after {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         response
     }

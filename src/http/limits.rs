@@ -21,8 +21,8 @@ pub struct Limits {
     /// How long a request may take from its header to its answer, reading of the body included. 120 s lets 16 MiB come in
     /// at 1.1 Mbit/s.
     pub request_timeout: Duration,
-    /// Bytes of a body that are read and discarded after a refusal, so that the client sees the refusal. 64 MiB: four of the largest
-    /// bodies. Beyond that the connection closes.
+    /// Bytes of a body that are read and discarded after a refusal, so that its connection can serve the next request. 64 MiB: four of the
+    /// largest bodies.
     pub drain_bytes_max: u64,
     /// How long reading such a body to its end may take.
     pub drain_timeout: Duration,

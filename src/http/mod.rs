@@ -8,12 +8,16 @@
 //! `/openapi.json`, and answers unknown paths and methods with a [`Problem`], as all refusals are.
 
 mod answer;
+mod compression;
 mod context;
 mod date;
 pub mod description;
 mod drain;
 mod error;
+mod http2;
 mod limits;
+mod negotiation;
+mod origins;
 mod parameters;
 mod routes;
 mod server;
@@ -21,6 +25,8 @@ mod stream;
 
 pub use error::{PROBLEM_MEDIA_TYPE, Problem};
 pub use limits::{Limits, REQUEST_TIMEOUT};
+pub use negotiation::weight;
+pub use origins::Origins;
 pub use parameters::read_parameters;
 pub use routes::{Routes, Shortcut};
 pub use server::{BoundServer, Server};
@@ -32,6 +38,9 @@ use axum::routing::get;
 use bytes::Bytes;
 use std::sync::Arc;
 use utoipa::OpenApi;
+
+/// The path that takes events.
+pub const EVENTS_PATH: &str = "/v1/events";
 
 /// The part of the HTTP API that one module serves.
 pub struct Endpoints {
@@ -51,7 +60,8 @@ pub struct Endpoints {
         description = "Counts, averages, extremes and quantiles of response times per app and UTC hour. Any node takes \
                        any request. Every refusal is `application/problem+json` with a stable `code`."
     ),
-    components(schemas(Problem))
+    servers((url = ".", description = "Where this description is, also behind a proxy's prefix")),
+    components(schemas(Problem, description::Binary))
 )]
 struct Api;
 

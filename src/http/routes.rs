@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::{Request, Response};
+use axum::http::{Request, Response, StatusCode, header};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use hyper::service::Service;
@@ -44,6 +44,14 @@ impl Routes {
 
     /// The router's answer.
     pub fn route(&self, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
-        self.router.call(request).unwrap_or_else(|never| match never {}).boxed()
+        self.router.call(request).map_ok_or_else(|never| match never {}, without_false_length).boxed()
     }
+}
+
+/// axum gives every answer the length of its body. That of a `304` would have to be the length of the answer that it confirms.
+fn without_false_length(mut response: Response<Body>) -> Response<Body> {
+    if response.status() == StatusCode::NOT_MODIFIED {
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+    }
+    response
 }

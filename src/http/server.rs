@@ -4,15 +4,16 @@
 //! from each other: from one that sends its header byte by byte, one that never reads its answer, one that opens more connections than a
 //! node can hold.
 
-use super::answer::{answer, with_date};
+use super::answer::{answer, busy};
 use super::context::Context;
 use super::date::Dates;
-use super::error::Problem;
+use super::drain::linger;
+use super::http2;
 use super::limits::Limits;
+use super::origins::Origins;
 use super::routes::Routes;
 use super::stream::ClientStream;
 use axum::http::{HeaderValue, Request, header};
-use axum::response::IntoResponse;
 use cluster::environment::{Environment, Listener, Stream, write_lock};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -20,6 +21,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -45,7 +47,7 @@ impl BoundServer {
     }
 
     /// Serves `routes` until [`Server::shutdown`].
-    pub fn serve(self, routes: impl Into<Routes>, limits: Limits) -> Server {
+    pub fn serve(self, routes: impl Into<Routes>, limits: Limits, origins: Origins) -> Server {
         let (stop, stopped) = watch::channel(false);
         let connections = Arc::new(Semaphore::new(limits.connections_max));
         let routes: Arc<RwLock<Routes>> = Arc::new(RwLock::new(routes.into()));
@@ -60,6 +62,7 @@ impl BoundServer {
             routes,
             environment: self.environment.clone(),
             limits,
+            origins,
             connections,
             stopped,
             dates: Dates::default(),
@@ -126,30 +129,44 @@ async fn accept(context: Arc<Context>, listener: Box<dyn Listener>) {
 
 /// Serves one connection until it closes, fails, idles too long or the server stops.
 async fn serve(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSemaphorePermit) {
-    let stream = ClientStream::new(stream, context.limits.write_stall_timeout);
-    let service = {
-        let context = context.clone();
-        service_fn(move |request| answer(&context, request))
-    };
-    let mut connection = std::pin::pin!(builder(&context.limits).serve_connection(TokioIo::new(stream), service));
+    let mut stream = ClientStream::new(stream, context.limits.write_stall_timeout);
+    let ended = serve_requests(&context, &mut stream).await;
+    if let Err(error) = &ended {
+        tracing::debug!(%error, "http: connection ended");
+    }
+    if !ended.is_err_and(|error| error.is_timeout()) {
+        let mut stopped = context.stopped.clone();
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+            _ = tokio::time::timeout(context.limits.request_timeout, linger(stream)) => {}
+        }
+    }
+    drop(permit);
+}
+
+async fn serve_requests(context: &Arc<Context>, stream: &mut ClientStream<Box<dyn Stream>>) -> hyper::Result<()> {
+    let service = service_fn(|request| answer(context, request));
+    let mut connection = builder(&context.limits).serve_connection(TokioIo::new(stream), service);
     let mut stopped = context.stopped.clone();
     let ended = tokio::select! {
         // Polled in this order: a request that has been read is answered, also if the server stops now.
         biased;
-        ended = connection.as_mut() => Some(ended),
+        ended = &mut connection => Some(ended),
         _ = stopped.wait_for(|stopped| *stopped) => None,
     };
-    let ended = match ended {
+    match ended {
+        // Found out in this way, HTTP/2 costs the other clients nothing.
+        Some(Err(error)) if error.is_parse_version_h2() => {
+            let parts = connection.into_parts();
+            Box::pin(http2::serve(context, parts.read_buf, parts.io.into_inner())).await
+        }
         Some(ended) => ended,
         None => {
-            connection.as_mut().graceful_shutdown();
+            Pin::new(&mut connection).graceful_shutdown();
             connection.await
         }
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "http: connection ended");
     }
-    drop(permit);
 }
 
 /// How long a client over the limit may take to send the request that is refused.
@@ -159,8 +176,7 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 async fn refuse(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSemaphorePermit) {
     let shared = context.clone();
     let service = service_fn(move |_: Request<Incoming>| {
-        let problem = Problem::unavailable("this node serves as many connections as it can", Duration::from_secs(1));
-        let mut response = with_date(problem.into_response(), &shared);
+        let mut response = busy(&shared);
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         async move { Ok::<_, Infallible>(response) }
     });

@@ -1,5 +1,6 @@
 //! `POST /v1/events`.
 
+mod description;
 mod headers;
 mod receive;
 mod refusals;
@@ -9,38 +10,36 @@ mod tests;
 use super::body::Body;
 use super::intake::{Intake, Receipt};
 use super::reason::{REJECTIONS_LISTED_MAX, Reason};
+use crate::domain::format_duration;
 use crate::format::Token;
-use crate::http::{Endpoints, PROBLEM_MEDIA_TYPE, Problem, Shortcut, read_parameters};
+use crate::http::description::Binary;
+use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut, read_parameters};
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use description::{BadRequest, Event};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use headers::Headers;
 use serde::{Deserialize, Serialize, Serializer};
 use std::sync::Arc;
-use utoipa::openapi::schema::{AllOfBuilder, ObjectBuilder, OneOfBuilder, Schema, Type};
-use utoipa::openapi::{Ref, RefOr};
-use utoipa::{OpenApi, PartialSchema, ToSchema};
-
-/// The path that accepts events.
-const PATH: &str = "/v1/events";
+use utoipa::OpenApi;
 
 /// The routes of this module.
 pub fn endpoints(intake: Intake) -> Endpoints {
-    let routes = Router::new().route(PATH, post(post_events)).with_state(intake.clone());
+    let routes = Router::new().route(EVENTS_PATH, post(post_events)).with_state(intake.clone());
     Endpoints { routes, openapi: Api::openapi(), shortcut: Some(Arc::new(EventsShortcut(intake))) }
 }
 
-/// Answers `POST` requests to [`PATH`] without parameters.
+/// Answers `POST` requests to [`EVENTS_PATH`] without parameters.
 struct EventsShortcut(Intake);
 
 impl Shortcut for EventsShortcut {
     fn answer(&self, request: &mut Request) -> Option<BoxFuture<'static, Response>> {
         let uri = request.uri();
-        let is_usual = request.method() == Method::POST && uri.path() == PATH && uri.query().is_none();
+        let is_usual = request.method() == Method::POST && uri.path() == EVENTS_PATH && uri.query().is_none();
         is_usual.then(|| post_events(State(self.0.clone()), std::mem::take(request)).boxed())
     }
 }
@@ -48,7 +47,7 @@ impl Shortcut for EventsShortcut {
 #[derive(OpenApi)]
 #[openapi(
     paths(post_events),
-    components(schemas(ReceiptAnswer, LineError, AllRejected)),
+    components(schemas(ReceiptAnswer, LineError, Event)),
     tags((name = "ingest", description = "Taking events in"))
 )]
 struct Api;
@@ -118,32 +117,13 @@ struct LineError {
 }
 
 /// The refusal of a request without a single good line: a problem and a receipt in one.
-#[derive(Debug, Serialize, utoipa::ToSchema)]
+#[derive(Debug, Serialize)]
 struct AllRejected {
     #[serde(flatten)]
     problem: Problem,
     #[serde(flatten)]
     receipt: ReceiptAnswer,
 }
-
-/// The two shapes of a `400`: a receipt of nothing but refused lines, or a refusal of the request itself. Their codes tell
-/// them apart.
-enum BadRequest {}
-
-impl PartialSchema for BadRequest {
-    fn schema() -> RefOr<Schema> {
-        let codes = ["bad_parameter", "invalid_encoding", "incomplete_body"];
-        let of_request = ObjectBuilder::new()
-            .property("code", ObjectBuilder::new().schema_type(Type::String).enum_values(Some(codes)));
-        let of_lines = ObjectBuilder::new()
-            .property("code", ObjectBuilder::new().schema_type(Type::String).enum_values(Some([ALL_REJECTED])));
-        let named = |name: &str, more: ObjectBuilder| AllOfBuilder::new().item(Ref::from_schema_name(name)).item(more);
-        let one_of = OneOfBuilder::new().item(named("AllRejected", of_lines)).item(named("Problem", of_request));
-        RefOr::T(one_of.into())
-    }
-}
-
-impl ToSchema for BadRequest {}
 
 /// The code of a request without a single good line.
 const ALL_REJECTED: &str = "all_lines_rejected";
@@ -158,17 +138,17 @@ const ALL_REJECTED: &str = "all_lines_rejected";
     path = "/v1/events",
     tag = "ingest",
     params(
-        ("errors_max" = Option<usize>, Query, description = "How many refused lines are listed at most: 100 if not given, up to 16384"),
-        ("Hourmark-Producer" = Option<String>, Header, description = "The sender's name for itself, 1 to 256 bytes"),
-        ("Hourmark-Sequence" = Option<u64>, Header, description = "The request's number, used for no other body"),
+        ("errors_max" = Option<usize>, Query, maximum = 16384, description = "How many refused lines are listed at most: 100 if not given"),
+        ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "The sender's name for itself, 1 to 256 bytes"),
+        ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's number, used for no other body, not even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "gzip or zstd")
     ),
     request_body(
-        description = "Events `{\"app_id\", \"timestamp\", \"response_time_ms\"}`: one a line, one object, or an array",
+        description = "Events: an array of them or one alone, one a line, or a columnar batch",
         content(
+            (Vec<Event> = "application/json", example = json!([{"app_id": "checkout", "timestamp": "2026-11-22T20:15:03.123Z", "response_time_ms": 12.75}])),
             (String = "application/x-ndjson", example = "{\"app_id\":\"checkout\",\"timestamp\":\"2026-11-22T20:15:03.123Z\",\"response_time_ms\":12.75}\n"),
-            (serde_json::Value = "application/json"),
-            (Vec<u8> = "application/vnd.hourmark.batch")
+            (Binary = "application/vnd.hourmark.batch")
         )
     ),
     responses(
@@ -191,7 +171,7 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
             Ok((errors_max, headers)) => accept(&intake, errors_max, headers, body).await,
             Err(problem) => Err(problem),
         };
-        let response = receipt.map_or_else(Problem::into_response, response);
+        let response = receipt.map_or_else(Problem::into_response, |receipt| response(&intake, receipt));
         intake.metrics().requests.inc();
         if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
             intake.metrics().refused.inc();
@@ -215,32 +195,33 @@ async fn accept(
     Ok(receipt)
 }
 
-fn response(receipt: Receipt) -> Response {
-    let receipt = ReceiptAnswer::from(receipt);
-    if receipt.rejected == 0 || receipt.accepted + receipt.duplicate > 0 {
+fn response(intake: &Intake, receipt: Receipt) -> Response {
+    let Receipt { accepted, duplicate, rejections, token } = receipt;
+    let error = |&(line, reason): &(u64, Reason)| {
+        let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
+        LineError { line, code: reason.code(), field: reason.field().map(|field| field.name()), message }
+    };
+    let errors = rejections.listed.iter().map(error).collect();
+    let receipt = ReceiptAnswer { accepted, duplicate, rejected: rejections.count, errors, token };
+    if receipt.rejected == 0 || accepted + duplicate > 0 {
         return Json(receipt).into_response();
     }
-    let detail = format!("not one of {} lines is an event; errors says why", receipt.rejected);
+    let detail = match (receipt.rejected, receipt.errors.first()) {
+        (1, Some(only)) => format!("no event was taken: {}", only.message),
+        (lines, Some(first)) => format!("all {lines} lines were refused; line {}: {}", first.line, first.message),
+        (_, None) => "no event was taken; send it without errors_max=0 to see why".to_owned(),
+    };
     let problem = Problem::new(StatusCode::BAD_REQUEST, ALL_REJECTED, detail);
-    let mut response = (StatusCode::BAD_REQUEST, Json(AllRejected { problem, receipt })).into_response();
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_MEDIA_TYPE));
-    response
+    Problem::with_more(StatusCode::BAD_REQUEST, &AllRejected { problem, receipt })
 }
 
-impl From<Receipt> for ReceiptAnswer {
-    fn from(receipt: Receipt) -> ReceiptAnswer {
-        let error = |(line, reason): &(u64, Reason)| LineError {
-            line: *line,
-            code: reason.code(),
-            field: reason.field().map(|field| field.name()),
-            message: reason.to_string(),
-        };
-        ReceiptAnswer {
-            accepted: receipt.accepted,
-            duplicate: receipt.duplicate,
-            rejected: receipt.rejections.count,
-            errors: receipt.rejections.listed.iter().map(error).collect(),
-            token: receipt.token,
-        }
-    }
+/// What the message of a rule that goes by this node's clock adds: its time, because it may be the clock that is wrong.
+fn by_the_clock(intake: &Intake, reason: Reason) -> Option<String> {
+    let (setting, limit) = match reason {
+        Reason::TimestampInFuture => intake.settings().future_max.map(|limit| ("max_future", limit)),
+        Reason::TimestampOutOfRange => intake.settings().age_max.map(|limit| ("event_age_max", limit)),
+        _ => None,
+    }?;
+    let now = jiff::Timestamp::UNIX_EPOCH.checked_add(intake.now()).unwrap_or(jiff::Timestamp::MAX);
+    Some(format!(": the node's time is {now:.0}, and {setting} is {}", format_duration(limit)))
 }

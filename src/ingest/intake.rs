@@ -214,9 +214,14 @@ impl Intake {
         Box::pin(self.shared.environment.tasks.in_turn(move || shared.read(&body, limits, &slots))).await
     }
 
+    /// The time since 1970 that event times are judged by.
+    pub(super) fn now(&self) -> Duration {
+        self.shared.environment.clock.since_epoch()
+    }
+
     /// The event times that are accepted now.
     fn time_limits(&self) -> TimeLimits {
-        let now = self.shared.environment.clock.since_epoch();
+        let now = self.now();
         let ms = |time: Duration| EventTime(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         let Settings { future_max, age_max, .. } = self.shared.settings;
         TimeLimits {

@@ -21,6 +21,7 @@ pub mod intake;
 pub mod ndjson;
 mod reason;
 mod request;
+mod syntax;
 #[cfg(test)]
 mod testing;
 mod text;

@@ -1,5 +1,6 @@
 //! The reasons for refusing a line. Each has a stable code for clients.
 
+use super::syntax;
 use std::fmt;
 
 /// A field of an event, as it is spelled in JSON.
@@ -126,6 +127,9 @@ impl fmt::Display for Reason {
 /// Refused lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
+/// Lines that are read once more, to say where they are not JSON.
+const EXPLAINED_MAX: usize = 100;
+
 /// The lines that were refused.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rejections {
@@ -133,12 +137,31 @@ pub struct Rejections {
     pub count: u64,
     /// Number and reason of the first [`REJECTIONS_LISTED_MAX`].
     pub listed: Vec<(u64, Reason)>,
+    /// Of the first lines that are not JSON, the number and a message with the place and the cause.
+    pub explained: Vec<(u64, String)>,
 }
 
 impl Rejections {
     /// Whether a line may have been refused for this reason: it is listed so, or not all are listed.
     pub fn may_have(&self, reason: Reason) -> bool {
         self.count > self.listed.len() as u64 || self.listed.iter().any(|(_, listed)| *listed == reason)
+    }
+
+    /// Why a listed line was refused, in words.
+    pub fn message(&self, line: u64, reason: Reason) -> String {
+        let explained = self.explained.binary_search_by_key(&line, |(explained, _)| *explained);
+        explained.map_or_else(|_| reason.to_string(), |place| self.explained[place].1.clone())
+    }
+
+    /// Says of the line that was added last where its `text` is not JSON, if that is why it was refused. `what` the text is.
+    pub fn explain(&mut self, what: impl fmt::Display, text: &[u8]) {
+        if let Some((line, Reason::InvalidJson | Reason::InvalidUtf8)) = self.listed.last()
+            && self.count == self.listed.len() as u64
+            && self.explained.len() < EXPLAINED_MAX
+            && let Some(why) = syntax::explain(text)
+        {
+            self.explained.push((*line, format!("{what} is not one JSON value: {why}")));
+        }
     }
 
     /// Adds a refused line.

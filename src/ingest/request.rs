@@ -95,13 +95,10 @@ impl Request {
                 let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_lines(body);
                 (builder.finish_by(partition_of), rejections)
             }
-            Format::Json => match TextReader::new(builder, limits, on_block).refusing(expired).read_json(body) {
-                Ok(rejections) => (builder.finish_by(partition_of), rejections),
-                Err(reason) => {
-                    builder.clear();
-                    refused(reason)
-                }
-            },
+            Format::Json => {
+                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_json(body);
+                (builder.finish_by(partition_of), rejections)
+            }
             Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
             Format::Batch => {
                 on_block(body);
@@ -298,7 +295,7 @@ mod tests {
         let body = format!("[{},", line("a", 0, 1));
         let request = read(&body, Format::Json, 4).unwrap();
         assert_eq!(request.partitions, []);
-        assert_eq!(request.rejections.listed, [(1, Reason::InvalidJson)]);
+        assert_eq!(request.rejections.listed, [(2, Reason::InvalidJson)]);
     }
 
     #[test]

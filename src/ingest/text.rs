@@ -6,6 +6,7 @@
 use super::expired::Expired;
 use super::ndjson::{Event, Parser};
 use super::reason::{Reason, Rejections};
+use super::syntax::BYTE_ORDER_MARK;
 use crate::domain::TimeLimits;
 use crate::format::BatchBuilder;
 use serde::de::{Deserializer, SeqAccess, Visitor};
@@ -64,7 +65,11 @@ impl<'r> TextReader<'r> {
                     continue;
                 }
                 let (line, next) = self.parser.first_line(rest);
+                let is_refused = line.is_err();
                 add(self.builder, self.expired, &mut self.rejections, number, line);
+                if is_refused {
+                    self.rejections.explain("the line", &rest[..rest.len() - next.len()]);
+                }
                 rest = next;
             }
         }
@@ -73,23 +78,35 @@ impl<'r> TextReader<'r> {
 
     /// Reads one object or an array of them.
     ///
-    /// Errors: an invalid array is refused as a whole, because nothing tells where its elements end. The builder then still holds the
-    /// events before the error, and has to be cleared.
-    pub fn read_json(mut self, body: &[u8]) -> Result<Rejections, Reason> {
+    /// An invalid array is refused as a whole, because nothing tells where its elements end. The refusal has the number of the element
+    /// in which the error is.
+    pub fn read_json(mut self, body: &[u8]) -> Rejections {
         (self.on_block)(body);
-        match body.trim_ascii_start() {
+        match body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body).trim_ascii_start() {
             [] => {}
-            [b'[', ..] => self.read_array(body)?,
-            object => add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object)),
+            array @ [b'[', ..] => {
+                if let Err((number, reason)) = self.read_array(array) {
+                    self.builder.clear();
+                    self.rejections = Rejections::default();
+                    self.rejections.add(number, reason);
+                    self.rejections.explain(format_args!("the array, after {} whole elements,", number - 1), body);
+                }
+            }
+            object => {
+                add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object));
+                self.rejections.explain("the body", body);
+            }
         }
-        Ok(self.rejections)
+        self.rejections
     }
 
-    fn read_array(&mut self, body: &[u8]) -> Result<(), Reason> {
-        let text = std::str::from_utf8(body).map_err(|_| Reason::InvalidUtf8)?;
-        let mut json = serde_json::Deserializer::from_str(text);
-        json.deserialize_seq(Elements(self)).map_err(|_| Reason::InvalidJson)?;
-        json.end().map_err(|_| Reason::InvalidJson)
+    /// The error has the number of the element that was being read.
+    fn read_array(&mut self, body: &[u8]) -> Result<(), (u64, Reason)> {
+        let mut elements = Elements { reader: self, number: 1 };
+        let mut json = serde_json::Deserializer::from_slice(body);
+        let read = json.deserialize_seq(&mut elements).and_then(|()| json.end());
+        let reason = || if std::str::from_utf8(body).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
+        read.map_err(|_| (elements.number, reason()))
     }
 }
 
@@ -112,9 +129,13 @@ fn add(
 }
 
 /// Visits the elements of an array without collecting them.
-struct Elements<'e, 'r>(&'e mut TextReader<'r>);
+struct Elements<'e, 'r> {
+    reader: &'e mut TextReader<'r>,
+    /// That of the element which is read next.
+    number: u64,
+}
 
-impl<'a> Visitor<'a> for Elements<'_, '_> {
+impl<'a> Visitor<'a> for &mut Elements<'_, '_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -122,11 +143,10 @@ impl<'a> Visitor<'a> for Elements<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
-        let TextReader { builder, parser, expired, rejections, .. } = self.0;
-        let mut number = 0;
+        let TextReader { builder, parser, expired, rejections, .. } = self.reader;
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
-            number += 1;
-            add(builder, *expired, rejections, number, parser.line(element.get().as_bytes()));
+            add(builder, *expired, rejections, self.number, parser.line(element.get().as_bytes()));
+            self.number += 1;
         }
         Ok(())
     }
@@ -153,10 +173,10 @@ mod tests {
         (events(&mut builder), rejections.listed)
     }
 
-    fn json(body: impl AsRef<[u8]>) -> Result<Read, Reason> {
+    fn json(body: impl AsRef<[u8]>) -> Read {
         let mut builder = BatchBuilder::default();
-        let rejections = TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_json(body.as_ref())?;
-        Ok((events(&mut builder), rejections.listed))
+        let rejections = TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_json(body.as_ref());
+        (events(&mut builder), rejections.listed)
     }
 
     #[test]
@@ -173,30 +193,31 @@ mod tests {
         let body = format!("\n[ {GOOD},\n{pretty} , 17,[{GOOD}],{long},{{}}]\n ");
         let refused =
             [Reason::NotAnObject, Reason::NotAnObject, Reason::LineTooLong, Reason::MissingField(Field::AppId)];
-        assert_eq!(json(&body), Ok((2, (3..).zip(refused).collect())));
+        assert_eq!(json(&body), (2, (3..).zip(refused).collect()));
         for empty in ["", " \n", "[]", " [ ] "] {
-            assert_eq!(json(empty), Ok((0, vec![])), "{empty:?}");
+            assert_eq!(json(empty), (0, vec![]), "{empty:?}");
         }
     }
 
     #[test]
     fn a_flaw_in_an_array_spoils_all_of_it() {
-        for flawed in [
-            format!("[{GOOD},]"),
-            format!("[{GOOD}"),
-            format!("[{GOOD}] x"),
-            format!("[{GOOD} {GOOD}]"),
-            "[".repeat(100_000),
+        for (flawed, element) in [
+            (format!("[{GOOD},]"), 2),
+            (format!("[{GOOD}"), 2),
+            (format!("[{GOOD},17,NaN]"), 3),
+            (format!("[{GOOD}] x"), 2),
+            (format!("[{GOOD} {GOOD}]"), 2),
+            ("[".repeat(100_000), 1),
         ] {
-            assert_eq!(json(&flawed), Err(Reason::InvalidJson));
+            assert_eq!(json(&flawed), (0, vec![(element, Reason::InvalidJson)]));
         }
-        assert_eq!(json(b"[\"\xff\"]"), Err(Reason::InvalidUtf8));
+        assert_eq!(json(b"[\"\xff\"]"), (0, vec![(1, Reason::InvalidUtf8)]));
     }
 
     #[test]
     fn a_single_object_is_line_one() {
-        assert_eq!(json(GOOD.replace(',', ",\n")), Ok((1, vec![])));
-        assert_eq!(json(format!("{GOOD}\n{GOOD}")), Ok((0, vec![(1, Reason::InvalidJson)])));
-        assert_eq!(json("17"), Ok((0, vec![(1, Reason::NotAnObject)])));
+        assert_eq!(json(GOOD.replace(',', ",\n")), (1, vec![]));
+        assert_eq!(json(format!("{GOOD}\n{GOOD}")), (0, vec![(1, Reason::InvalidJson)]));
+        assert_eq!(json("17"), (0, vec![(1, Reason::NotAnObject)]));
     }
 }

@@ -8,6 +8,7 @@ mod admin;
 mod append;
 mod commands;
 mod erasing;
+mod freshness;
 mod host;
 mod housekeeping;
 mod outcomes;
@@ -22,7 +23,7 @@ use crate::admin::{Eraser, Starting};
 use crate::aggregate::{self, Aggregation};
 use crate::config::Config;
 use crate::format::FEATURE_LEVEL;
-use crate::http::{self, BoundServer, Limits};
+use crate::http::{self, BoundServer, Limits, Origins};
 use crate::ingest::{self, Intake};
 use crate::metrics::Metrics;
 use crate::query::{self, LedPartitions, Query};
@@ -137,7 +138,8 @@ impl Node {
         let http_limits = Limits::default();
         let request_timeout = http_limits.request_timeout.max(2 * config.request_deadline);
         let http_limits = Limits { request_timeout, ..http_limits }.within(config.open_files_max);
-        let server = server.serve(starting.clone().routes(metrics.clone()), http_limits);
+        let origins = Origins(config.cors_origins.clone());
+        let server = server.serve(starting.clone().routes(metrics.clone()), http_limits, origins);
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
         let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
         let host =
@@ -151,6 +153,7 @@ impl Node {
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
+        freshness::start(environment, &cluster, &store);
         // Reads: other nodes ask this one through the host, clients through `query`.
         let stored: Arc<dyn query::StoredReads> =
             Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone() });

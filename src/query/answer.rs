@@ -1,13 +1,13 @@
 //! The JSON answers to clients: exact numbers, and estimates with their bounds.
 //!
-//! Milliseconds are the doubles nearest to the exact decimals: `12.75` and not `12.750000000000002`.
-//!
 //! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to an answer
 //! after it was serialized ([`super::answer_cache`]).
 
+use super::milliseconds::Milliseconds;
 use super::state::{HourState, Version};
-use crate::domain::{AppId, Hour, Quantile, Rollup, SketchConfig, ms_from_ns};
+use crate::domain::{AppId, Hour, Quantile, ResponseTime, Rollup, SketchConfig};
 use crate::format::{AppHours, StoredAt};
+use crate::http::Problem;
 use cluster::PartitionId;
 use serde::Serialize;
 use std::ops::Range;
@@ -86,20 +86,20 @@ pub struct Numbers {
     /// How many of them came after their hour was sealed; exact.
     pub late: u64,
     /// The exact sum divided by the exact count.
-    #[schema(example = 18.4)]
-    pub average_ms: f64,
+    #[schema(value_type = f64, example = 18.4)]
+    pub average_ms: Milliseconds,
     /// The smallest; exact.
-    #[schema(example = 0.9)]
-    pub min_ms: f64,
+    #[schema(value_type = f64, example = 0.9)]
+    pub min_ms: Milliseconds,
     /// The largest; exact.
-    #[schema(example = 812.003)]
-    pub max_ms: f64,
+    #[schema(value_type = f64, example = 812.003)]
+    pub max_ms: Milliseconds,
     /// The quantile 0.5.
-    #[schema(example = 12.75)]
-    pub median_ms: f64,
+    #[schema(value_type = f64, example = 12.75)]
+    pub median_ms: Milliseconds,
     /// The sum; exact.
-    #[schema(example = 22705.6)]
-    pub sum_ms: f64,
+    #[schema(value_type = f64, example = 22705.6)]
+    pub sum_ms: Milliseconds,
     /// The quantiles asked for, in that order.
     pub quantiles: Vec<QuantileAnswer>,
     /// How far a quantile may be from the true value, relative to it. With few events quantiles are exact.
@@ -114,14 +114,14 @@ pub struct QuantileAnswer {
     #[schema(minimum = 0, maximum = 1, example = 0.5)]
     pub q: f64,
     /// The estimate; exact if `low_ms` equals `high_ms`.
-    #[schema(example = 12.75)]
-    pub value_ms: f64,
+    #[schema(value_type = f64, example = 12.75)]
+    pub value_ms: Milliseconds,
     /// The true value is not below this.
-    #[schema(example = 12.62)]
-    pub low_ms: f64,
+    #[schema(value_type = f64, example = 12.62)]
+    pub low_ms: Milliseconds,
     /// The true value is not above this.
-    #[schema(example = 12.88)]
-    pub high_ms: f64,
+    #[schema(value_type = f64, example = 12.88)]
+    pub high_ms: Milliseconds,
 }
 
 /// How current this node's replica was when it was read.
@@ -131,8 +131,20 @@ pub struct AsOf {
     pub partition: u16,
     /// The answer includes the partition's log up to and including this offset; null if nothing of it.
     pub offset: Option<u64>,
-    /// How long ago the replica was last known to have everything, in ms.
+    /// The answer includes all events that were acknowledged so many ms ago.
     pub age_ms: u64,
+}
+
+/// The refusal of a question that finds no events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct NotFound {
+    /// With the code `unknown_app` or `no_events`.
+    #[serde(flatten)]
+    pub problem: Problem,
+    /// How far this node's replica is; only with `consistency=local`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub as_of: Option<AsOf>,
 }
 
 /// A page of apps.
@@ -210,20 +222,30 @@ impl Numbers {
         assert!(rollup.count() > 0, "a rollup without events has no numbers");
         let with_median: Vec<Quantile> = std::iter::once(Quantile::MEDIAN).chain(quantiles.iter().copied()).collect();
         let estimates = rollup.quantiles(&with_median, sketch);
+        // An estimate that was limited to the smallest or largest value has its digits.
+        let extremes = [rollup.min(), rollup.max()];
+        let written = |ms: f64, exact: Option<ResponseTime>| {
+            let exact = exact.or_else(|| extremes.into_iter().find(|extreme| extreme.as_ms() == ms));
+            exact.map_or(Milliseconds::Near(ms), Milliseconds::from)
+        };
         let quantiles = quantiles.iter().zip(&estimates[1..]).map(|(quantile, estimate)| QuantileAnswer {
             q: quantile.value(),
-            value_ms: estimate.value_ms,
-            low_ms: estimate.low_ms,
-            high_ms: estimate.high_ms,
+            value_ms: written(estimate.value_ms, estimate.exact),
+            low_ms: written(estimate.low_ms, estimate.exact),
+            high_ms: written(estimate.high_ms, estimate.exact),
         });
+        let (sum_ns, count) = (rollup.sum_ns(), u128::from(rollup.count()));
         Numbers {
             count: rollup.count(),
             late: rollup.late(),
-            average_ms: rollup.average_ms(),
-            min_ms: rollup.min().as_ms(),
-            max_ms: rollup.max().as_ms(),
-            median_ms: estimates[0].value_ms,
-            sum_ms: ms_from_ns(rollup.sum_ns()),
+            average_ms: match sum_ns.is_multiple_of(count) {
+                true => Milliseconds::Exact(sum_ns / count),
+                false => Milliseconds::Near(rollup.average_ms()),
+            },
+            min_ms: rollup.min().into(),
+            max_ms: rollup.max().into(),
+            median_ms: written(estimates[0].value_ms, estimates[0].exact),
+            sum_ms: Milliseconds::Exact(sum_ns),
             quantiles: quantiles.collect(),
             relative_accuracy: sketch.relative_accuracy(),
         }

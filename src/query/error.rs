@@ -1,16 +1,19 @@
 //! Why a question has no answer.
 
+use super::answer::AsOf;
 use super::reads::ReadError;
 
 /// Why a question has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// No event of the app was ever accepted.
-    #[error("no event of this app has been taken")]
-    UnknownApp,
     /// The app has no events in the hour or range.
     #[error("the app has no events there")]
-    NoEvents,
+    NoEvents {
+        /// Whether it has any in other hours.
+        is_known: bool,
+        /// How far this node's replica was, if that was read.
+        as_of: Option<AsOf>,
+    },
     /// The range has more hours with events than one summary may cover.
     #[error("the range holds more than {0} hours with events")]
     TooManyHours(u64),

@@ -111,6 +111,10 @@ impl Query {
         &self.inner.unread_limit
     }
 
+    pub(super) fn tasks(&self) -> &Tasks {
+        &self.inner.tasks
+    }
+
     pub(super) fn metrics(&self) -> &QueryMetrics {
         &self.inner.metrics
     }
@@ -138,8 +142,7 @@ impl Query {
         };
         match found.row {
             Some(row) => Ok((row, found.as_of)),
-            None if found.is_known => Err(Error::NoEvents),
-            None => Err(Error::UnknownApp),
+            None => Err(Error::NoEvents { is_known: found.is_known, as_of: found.as_of }),
         }
     }
 
@@ -159,7 +162,7 @@ impl Query {
             let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: missing };
             let (page, page_as_of) = self.read_hours(&source, rest).await?;
             if !page.is_known {
-                return Err(Error::UnknownApp);
+                return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
             }
             // Replicas only move forward, so the first page's state is the oldest: the whole answer is at least as new.
             as_of = as_of.or(page_as_of);
@@ -195,8 +198,7 @@ impl Query {
             }
         };
         match summary.hours {
-            0 if is_known => Err(Error::NoEvents),
-            0 => Err(Error::UnknownApp),
+            0 => Err(Error::NoEvents { is_known, as_of }),
             _ => Ok((summary, as_of)),
         }
     }

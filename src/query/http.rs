@@ -7,8 +7,9 @@
 mod respond;
 mod shortcut;
 
-use super::answer::{AppAnswer, AppsAnswer, HourAnswer, HoursAnswer, SummaryAnswer};
+use super::answer::{AppAnswer, AppsAnswer, HourAnswer, HoursAnswer, NotFound, SummaryAnswer};
 use super::answer_cache::SerializedAnswer;
+use super::csv::Shape;
 use super::execute::Query;
 use super::hours_writer::HoursWriter;
 use super::request::{self, AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
@@ -44,7 +45,7 @@ pub fn endpoints(query: Query) -> Endpoints {
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
     describe_apps_by_parameter(&mut openapi);
-    describe_tags(&mut openapi);
+    describe_headers(&mut openapi);
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
 }
 
@@ -69,8 +70,8 @@ fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
     openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
 }
 
-/// Describes `ETag` and `If-None-Match`.
-fn describe_tags(openapi: &mut utoipa::openapi::OpenApi) {
+/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Answer | str`.
+fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
     let if_none_match = ParameterBuilder::new()
         .name("If-None-Match")
         .parameter_in(ParameterIn::Header)
@@ -84,6 +85,10 @@ fn describe_tags(openapi: &mut utoipa::openapi::OpenApi) {
         for answer in description::answers(operation, &["200", "304"]) {
             answer.headers.insert("ETag".to_owned(), tag.clone());
             answer.headers.insert("Cache-Control".to_owned(), cache.clone());
+        }
+        for answer in description::answers(operation, &["200"]) {
+            answer.description += ". With `Accept: text/csv` as CSV, with `next` and `as_of` in the headers `Hourmark-Next` and \
+                                   `Hourmark-As-Of`";
         }
     }
 }
@@ -114,14 +119,14 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
     match path {
         Ok(Path(path)) => Ok(path.app_id),
         Err(PathRejection::MissingPathParams(_)) => Ok(None),
-        Err(error) => Err(unreadable_path(&error)),
+        Err(_) => Err(Problem::unreadable_path("app_id")),
     }
 }
 
 #[derive(OpenApi)]
 #[openapi(
     paths(apps, hours, hour, summary),
-    components(schemas(HourAnswer, HoursAnswer, SummaryAnswer, AppsAnswer)),
+    components(schemas(HourAnswer, HoursAnswer, SummaryAnswer, AppsAnswer, request::ConsistencyName)),
     tags((name = "query", description = "Rollups of apps and hours"))
 )]
 struct Api;
@@ -142,13 +147,13 @@ type PathOf<T> = Result<Path<T>, PathRejection>;
         (status = 200, description = "The rollup", body = HourAnswer),
         (status = 304, description = "The rollup is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app` or `no_events`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn hour(State(query): State<Query>, path: PathOf<HourPath>, uri: Uri, headers: HeaderMap) -> Response {
     let parse = || {
-        let Path(path) = path.map_err(|error| unreadable_path(&error))?;
+        let Path(path) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
         let parameters: HourParameters = read_parameters(&uri)?;
         let (app, hour) = (app(path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
         request::parse_quantiles(parameters.q.as_deref())?;
@@ -175,7 +180,7 @@ async fn hour(State(query): State<Query>, path: PathOf<HourPath>, uri: Uri, head
         (status = 200, description = "A page of rollups", body = HoursAnswer),
         (status = 304, description = "The page is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app`", body = NotFound, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -188,14 +193,17 @@ async fn hours(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, head
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
         }
-        let limit = request::parse_limit(parameters.limit.as_deref(), request::HOURS_DEFAULT, request::HOURS_MAX)?;
+        // Who loads a table into a spreadsheet does not see the header that says there is more.
+        let usual = if exchange.wants_csv() { request::HOURS_MAX } else { request::HOURS_DEFAULT };
+        let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
         let writer = HoursWriter::new(&app, quantiles, &query.settings().sketch);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
-        let answer = query.hours(selection, &consistency, writer).await;
-        let (answer, as_of) = answer.map_err(|error| refusal_of_app(&error, &app))?;
-        exchange.respond(answer, as_of.as_ref())
+        match query.hours(selection, &consistency, writer).await {
+            Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
+            Err(error) => Ok(refusal_of_app(error, &app)),
+        }
     };
     exchange.finish(response.await)
 }
@@ -210,7 +218,7 @@ async fn hours(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, head
         (status = 200, description = "The rollup of the range", body = SummaryAnswer),
         (status = 304, description = "The rollup is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "`unknown_app` or `no_events`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -222,11 +230,13 @@ async fn summary(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, he
         let range = request::parse_range(parameters.from.as_deref(), parameters.to.as_deref())?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let found = query.summary(&app, range.clone(), &consistency).await;
-        let (summary, as_of) = found.map_err(|error| refusal_of_app(&error, &app))?;
+        let (summary, as_of) = match query.summary(&app, range.clone(), &consistency).await {
+            Ok(found) => found,
+            Err(error) => return Ok(refusal_of_app(error, &app)),
+        };
         let sketch = &query.settings().sketch;
         let answer = SummaryAnswer::new(&app, &range, summary.hours, &summary.rollup, &quantiles, sketch);
-        exchange.respond(SerializedAnswer::of(&answer), as_of.as_ref())
+        exchange.respond(SerializedAnswer::of(&answer), Shape::Summary, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
@@ -258,7 +268,7 @@ async fn apps(State(query): State<Query>, uri: Uri, headers: HeaderMap) -> Respo
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
         let answer = AppsAnswer { apps: page.apps.iter().map(AppAnswer::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedAnswer::of(&answer), as_of.as_ref())
+        exchange.respond(SerializedAnswer::of(&answer), Shape::Apps, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
@@ -274,8 +284,4 @@ fn consistency(query: &Query, consistency: Option<&str>, after: Option<&str>) ->
         )),
         None => Ok(parsed),
     }
-}
-
-fn unreadable_path(rejection: &PathRejection) -> Problem {
-    Problem::bad_parameter("app_id", format!("the path is not percent-encoded UTF-8: {}", rejection.body_text()))
 }

@@ -20,6 +20,7 @@
 
 mod answer;
 mod answer_cache;
+mod csv;
 mod error;
 mod execute;
 mod hours_writer;
@@ -27,6 +28,7 @@ mod http;
 mod led_partitions;
 mod limits;
 mod message;
+mod milliseconds;
 mod partitions;
 mod reads;
 mod request;

@@ -44,7 +44,7 @@ pub struct HourParameters {
     pub q: Option<String>,
     /// `linearizable` (default): the answer includes every event acknowledged before the question. `local`: what the asked node's
     /// replica has, at once, even without a majority; `as_of` says how current that is.
-    #[param(example = "local")]
+    #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
     /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
     pub after: Option<String>,
@@ -64,7 +64,8 @@ pub struct RangeParameters {
     /// Hours that begin before this moment. Default: all.
     #[param(example = "2026-11-23T00")]
     pub to: Option<String>,
-    /// Hours of a page, 1 to 10000. Default 1000.
+    /// Hours of a page; as CSV 10000 by default.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
     pub limit: Option<String>,
     /// The `next` of the previous page.
     pub cursor: Option<String>,
@@ -72,6 +73,7 @@ pub struct RangeParameters {
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
     /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
     /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
     pub after: Option<String>,
@@ -95,6 +97,7 @@ pub struct SummaryParameters {
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
     /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
     /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
     pub after: Option<String>,
@@ -107,14 +110,25 @@ pub struct SummaryParameters {
 pub struct AppsParameters {
     /// Only apps whose names begin with this.
     pub prefix: Option<String>,
-    /// Apps of a page, 1 to 1000. Default 1000.
+    /// Apps of a page.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 1000)]
     pub limit: Option<String>,
     /// The `next` of the previous page.
     pub cursor: Option<String>,
     /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
     /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
     pub after: Option<String>,
+}
+
+/// Which events an answer includes: all that were acknowledged before the question, or those that the asked node has stored.
+#[derive(utoipa::ToSchema)]
+#[schema(as = Consistency, rename_all = "snake_case")]
+#[allow(dead_code, reason = "only its schema is used")]
+pub enum ConsistencyName {
+    Linearizable,
+    Local,
 }
 
 /// Which events an answer must include.

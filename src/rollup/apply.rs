@@ -390,9 +390,6 @@ impl Inner {
     fn push(&mut self, entry: TailEntry) {
         self.applied_bytes += entry.bytes;
         self.tail.push(entry);
-        if self.tail.events() == 0 {
-            self.complete_at = Instant::now();
-        }
     }
 
     /// Whether the checkpoint at `offset` of the log is applied, not skipped.
@@ -450,9 +447,7 @@ impl Inner {
         if summary.events != summary.tally.total() {
             return Err(format!("{} events in the log, {:?} accounted for", summary.events, summary.tally));
         }
-        let now = Instant::now();
-        self.complete_at = now;
-        self.behind_since.get_or_insert(now);
+        self.behind_since.get_or_insert_with(Instant::now);
         Ok(())
     }
 }

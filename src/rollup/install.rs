@@ -23,7 +23,6 @@ use cluster::{Durable, SnapshotChunks};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// Rows that are removed at a time.
 const REMOVE_ROWS: usize = 1024;
@@ -296,7 +295,6 @@ impl Shared {
         inner.recent_dirty = recent.dirty();
         inner.epoch += 1;
         inner.snapshots.clear();
-        inner.complete_at = Instant::now();
         inner.behind_since = None;
         inner.consumed_bytes = inner.applied_bytes;
         inner.durable_bytes = inner.applied_bytes;

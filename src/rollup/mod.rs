@@ -31,6 +31,7 @@ mod blocks;
 mod damage;
 mod erase;
 mod error;
+mod freshness;
 mod guarded_rows;
 mod identities;
 mod install;

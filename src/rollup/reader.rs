@@ -365,7 +365,7 @@ fn at(inner: &Inner) -> StoredAt {
     StoredAt {
         consumed: inner.summary.offset(),
         watermark_ms: inner.summary.watermark_ms,
-        age: inner.complete_at.elapsed(),
+        age: inner.freshness.age(),
         revision_floor: inner.summary.erasures.revision_floor,
     }
 }

@@ -23,6 +23,7 @@
 use super::blocks::Blocks;
 use super::damage::{self, Damage};
 use super::error::Error;
+use super::freshness::Freshness;
 use super::identities::{Identities, Limits};
 use super::keys::{self, Generation};
 use super::load;
@@ -127,9 +128,8 @@ pub(super) struct Inner {
     pub condition: Condition,
     /// A checkpoint is being put in place, under the lock of `recent`. If that panics, this stays set, and nobody may use the state.
     pub is_changing: bool,
-    /// When `consumed` moved last, or when the replica last had no events after it. Local answers give the time since then as their
-    /// age.
-    pub complete_at: Instant,
+    /// The age of local answers.
+    pub freshness: Freshness,
     /// When `consumed` first moved after the last write-out; `None` if it has not.
     pub behind_since: Option<Instant>,
     /// Bytes of all entries that were applied here, those that are consumed, and those that are durable. Only their differences
@@ -207,6 +207,8 @@ impl PartitionState {
         let loaded = loaded.inspect_err(|error| damage.report(error))?;
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
+        // All that the rows say of their age.
+        let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
         let inner = Inner {
             generation: loaded.generation,
             identities_at_applied: loaded.identities.untracked(),
@@ -223,7 +225,7 @@ impl PartitionState {
             snapshots: Vec::new(),
             condition: Condition::Sound,
             is_changing: false,
-            complete_at: Instant::now(),
+            freshness: Freshness::new(age),
             behind_since: loaded.is_outdated.then(Instant::now),
             applied_bytes: 0,
             consumed_bytes: 0,
@@ -248,6 +250,14 @@ impl PartitionState {
     /// Which partition it is.
     pub fn id(&self) -> PartitionId {
         self.shared.id
+    }
+
+    /// Notes that nothing after `committed` was acked `at` a moment, which local answers tell their age by.
+    pub fn note_committed(&self, at: Instant, committed: Offset) {
+        let mut inner = self.shared.lock();
+        let is_complete = inner.tail.events() == 0 && !inner.tail.has_commands();
+        let complete = if is_complete { inner.applied() } else { inner.summary.offset() };
+        inner.freshness.note(at, committed, complete);
     }
 
     /// How far applied checkpoints have folded the log.

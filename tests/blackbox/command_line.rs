@@ -151,7 +151,9 @@ fn a_batch_is_answered_for_as_its_lines_are() {
         let ran = hourmark(&[&["send", &path, "--server", &server], &flags[..]].concat());
         let sum = String::from_utf8(ran.stdout).unwrap();
         assert!(sum.lines().nth(1).unwrap().starts_with(counted), "{sum}");
-        (ran.status.code(), String::from_utf8(ran.stderr).unwrap())
+        let told = String::from_utf8(ran.stderr).unwrap();
+        let without_time = |line: &str| format!("{}\n", line.split(": the node's time is").next().unwrap());
+        (ran.status.code(), told.lines().map(without_time).collect::<String>())
     };
     let (code, told) = send("ndjson", "2996,0,4,");
     let (rejected, advice) = told.split_at(told.find("To take this import back").unwrap());

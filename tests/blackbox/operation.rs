@@ -139,7 +139,9 @@ fn a_full_disk_refuses_writes_at_once_serves_reads_and_recovers() {
     assert!(refused.header("retry-after").is_some());
     let ready = node.get("/readyz").unwrap();
     assert!(ready.status == 503 && ready.body["detail"].as_str().unwrap().contains("disk is full"), "{ready:?}");
-    assert_eq!(node.get(&format!("/v1/apps/{}/hours/2026-03-01T10", name(7))).unwrap().status, 200);
+    // A slow machine refuses it until it has aggregated what filled the disk.
+    let hour = format!("/v1/apps/{}/hours/2026-03-01T10", name(7));
+    eventually("an answer with the disk still full", || node.get(&hour).filter(|answer| answer.status == 200));
     let figures = node.get("/metrics").unwrap().body.as_str().unwrap().to_owned();
     assert!(figures.contains("hourmark_aggregate_restarts_total 0\n"), "{figures}");
 

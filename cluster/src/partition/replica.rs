@@ -121,6 +121,12 @@ impl Replica {
         self.inner.leaderships.of(self.inner.group.id())
     }
 
+    /// The last moment of which this replica knows how far the log was committed, and that offset. A leader knows it of the last moment
+    /// at which a majority followed it; the others believe their leader.
+    pub fn last_committed(&self) -> Option<(Instant, Offset)> {
+        self.inner.group.last_committed()
+    }
+
     /// To be called when [`StateMachine::durable`] has moved: the log up to there may be purged.
     pub fn durable_moved(&self) {
         self.inner.durable_moved.notify_one();

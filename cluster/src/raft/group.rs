@@ -6,7 +6,7 @@ use super::context::GroupContext;
 use super::log_store::LogStore;
 use super::network::Network;
 use super::server::Server;
-use super::types::{Answer, Data, TypeConfig, leadership, log_id};
+use super::types::{Answer, Data, TypeConfig, leadership, log_id, position};
 use super::view::View;
 use super::watchdog;
 use crate::config::Config;
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use openraft::alias::WatchReceiverOf;
-use openraft::async_runtime::WatchReceiver;
+use openraft::async_runtime::{Instant as _, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::metrics::RaftServerMetrics;
@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Wait before openraft is asked again to look how far the state is durable.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(1);
@@ -127,6 +127,15 @@ impl Group {
     /// How far this node has applied; moves with each entry.
     pub fn applied(&self) -> watch::Receiver<Option<Offset>> {
         self.applier.applied()
+    }
+
+    /// See [`crate::Replica::last_committed`].
+    pub fn last_committed(&self) -> Option<(Instant, Offset)> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let own = metrics.local_committed.as_ref().map(position).filter(|own| own.term.0 == metrics.current_term);
+        let followed = metrics.last_quorum_acked.and_then(|acked| Instant::now().checked_sub(acked.elapsed()));
+        followed.zip(own.map(|own| own.offset)).max(self.server.last_committed())
     }
 
     /// The group as this node sees it now.

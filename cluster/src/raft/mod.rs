@@ -29,6 +29,7 @@ mod confirmation;
 mod context;
 mod deferred;
 mod group;
+mod heartbeats;
 mod incoming;
 mod log_store;
 mod network;

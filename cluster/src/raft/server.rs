@@ -9,6 +9,7 @@
 use super::applier::Raft;
 use super::confirmation::follows;
 use super::context::GroupContext;
+use super::heartbeats::Heartbeats;
 use super::incoming::Incoming;
 use super::network::APPENDS_IN_FLIGHT;
 use super::restored::{CommittedElsewhere, divergence, overwrites};
@@ -16,20 +17,20 @@ use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
 use crate::envelope;
 use crate::environment::{Environment, lock};
-use crate::ids::{GroupId, LogPosition, NodeId, Term};
+use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES};
 use crate::message;
 use crate::transport::{Reply, Request};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Append requests of one sender that may wait for openraft; a sender has at most [`APPENDS_IN_FLIGHT`] under way.
 const APPENDS_WAITING_MAX: usize = 64;
@@ -63,6 +64,7 @@ pub struct Server {
     group: GroupId,
     committed_at_start: Option<LogPosition>,
     committed_elsewhere: CommittedElsewhere,
+    heartbeats: Arc<Mutex<Heartbeats>>,
 }
 
 impl Server {
@@ -83,7 +85,13 @@ impl Server {
             stall_timeout,
             group,
             committed_elsewhere: context.committed_elsewhere.clone(),
+            heartbeats: Arc::new(Mutex::new(Heartbeats::new(context.config.heartbeat_interval))),
         }
+    }
+
+    /// See [`Heartbeats::committed`].
+    pub fn last_committed(&self) -> Option<(Instant, Offset)> {
+        lock(&self.heartbeats).committed()
     }
 
     /// Handles one request; called in the order of arrival. Never blocks.
@@ -133,8 +141,17 @@ impl Server {
         let request = wire::join_append(envelope::decode(header)?, Bytes::new())?;
         self.check_history(&request)?;
         let (raft, previous) = (self.raft.clone(), request.prev_log_id);
+        // A new leader knows all that is committed only once an entry of its own is.
+        let committed = request.leader_commit.as_ref().map(position);
+        let committed = committed.filter(|committed| committed.term == Ballot::from(&request.vote).term);
+        let (came, heartbeats) = (Instant::now(), Arc::clone(&self.heartbeats));
         self.answer("heartbeat", reply, async move {
             let response = raft.append_entries(request).await;
+            if let Some(committed) = committed
+                && matches!(response, Ok(AppendEntriesResponse::Success | AppendEntriesResponse::Conflict))
+            {
+                lock(&heartbeats).note(came, committed.offset);
+            }
             response.map(|response| Appended::from(response.into_stream_result(previous, previous)))
         });
         Ok(())

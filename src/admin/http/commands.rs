@@ -32,7 +32,8 @@ pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
 
 /// Reads a parameter that is `true` or `false`.
 pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
-    value.map_or(Ok(false), str::parse).map_err(|_| Problem::bad_parameter(name, "is true or false"))
+    let Some(text) = value else { return Ok(false) };
+    text.parse().map_err(|_| Problem::bad_parameter(name, format!("{text:?} is neither true nor false")))
 }
 
 /// Reads a body. It must say that it is JSON, which a form on a foreign page cannot.
@@ -44,7 +45,8 @@ pub async fn json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Resul
     }
     let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
     let bytes = bytes.map_err(|_| Problem::bad_parameter("body", "is incomplete, or larger than 8 MiB"))?;
-    serde_json::from_slice(&bytes).map_err(|error| Problem::bad_parameter("body", error))
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    serde_json::from_slice(bytes).map_err(|error| Problem::bad_parameter("body", error))
 }
 
 /// The request's `Idempotency-Key`, as the producer that partitions remember it by.

@@ -78,7 +78,7 @@ async fn erase_app(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<EraseAnswer>, Problem> {
-    let Path(name) = path.map_err(|error| Problem::bad_parameter("app_id", error.body_text()))?;
+    let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
     let AppParameters { from, to, dry_run } = commands::parameters(&uri)?;
     let selection = Selection::Named([(app(&name)?, vec![hours(from, to)?])].into());
     give(&*eraser, selection, flag("dry_run", dry_run.as_deref())?, key(&headers)?).await.map(Json)

@@ -1,20 +1,21 @@
 //! The routes that drain and remove nodes.
 
+use super::commands::flag;
+use super::number;
 use super::state::{Admin, RETRY_AFTER};
 use crate::admin::answers::{NodeChange, Standing};
-use crate::http::Problem;
+use crate::http::{Problem, read_parameters};
 use axum::Json;
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
-use axum::http::StatusCode;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{StatusCode, Uri};
 use cluster::NodeId;
 use serde::Deserialize;
 
 /// Parameters of a removal.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Removal {
-    force: bool,
+#[derive(Debug, Deserialize)]
+struct Removal {
+    force: Option<String>,
 }
 
 /// Moves all replicas of a node to other nodes.
@@ -75,17 +76,17 @@ pub(super) async fn undrain(
 pub(super) async fn remove(
     State(admin): State<Admin>,
     path: Result<Path<String>, PathRejection>,
-    query: Result<Query<Removal>, QueryRejection>,
+    uri: Uri,
 ) -> Result<Json<NodeChange>, Problem> {
     let id = node(path)?;
-    let Query(removal) = query.map_err(|error| Problem::bad_parameter("force", error.body_text()))?;
+    let force = flag("force", read_parameters::<Removal>(&uri)?.force.as_deref())?;
     let status = admin.source.status();
     let holds = |partition: &&cluster::PartitionStatus| {
         partition.leader.is_none() || partition.voters.contains(&id) || partition.learners.contains(&id)
     };
     let held = status.partitions.iter().filter(holds).count();
     let is_member = status.nodes.iter().any(|node| node.id == id);
-    if is_member && held > 0 && !removal.force {
+    if is_member && held > 0 && !force {
         let detail = format!(
             "node {id} holds, or may hold, {held} of {} partitions: drain it first (hourmark drain {id}), or force it away \
              if it is lost",
@@ -114,12 +115,11 @@ async fn set_draining(admin: &Admin, id: NodeId, drains: bool) -> Result<Json<No
 }
 
 fn node(path: Result<Path<String>, PathRejection>) -> Result<NodeId, Problem> {
-    let Path(text) = path.map_err(|error| Problem::bad_parameter("id", error.body_text()))?;
-    let id = text.parse().map_err(|_| Problem::bad_parameter("id", format!("{text:?} is not a node's number")))?;
-    Ok(NodeId(id))
+    let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
+    number("id", &text)?.map(NodeId).ok_or_else(|| unknown_node(text))
 }
 
-fn unknown_node(id: NodeId) -> Problem {
+fn unknown_node(id: impl std::fmt::Display) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "unknown_node", format!("the cluster has no node {id}"))
 }
 

@@ -32,10 +32,10 @@ pub fn encode(lines: Bytes) -> Encoded {
     let request = Request::read(&lines, Format::Lines, TimeLimits::NONE, &SLOTS_ALL_ALIKE);
     let mut request = request.expect("the batch is shorter than its lines");
     let PartitionEvents { events, batch, .. } = request.take(PartitionId(0));
-    let refused = request.rejections.listed.into_iter().map(|(line, reason)| LineError {
+    let refused = request.rejections.listed.iter().map(|&(line, reason)| LineError {
         line,
         code: reason.code().to_owned(),
-        message: reason.to_string(),
+        message: request.rejections.message(line, reason),
     });
     Encoded { batch, lines, events: events.into(), refused: refused.collect() }
 }
@@ -103,13 +103,13 @@ mod tests {
         let error = |(line, reason): (u64, hourmark::ingest::Reason)| LineError {
             line,
             code: reason.code().into(),
-            message: reason.to_string(),
+            message: request.rejections.message(line, reason),
         };
         Receipt {
-            accepted: request.partitions.into_iter().map(|part| u64::from(part.events)).sum(),
+            accepted: request.partitions.iter().map(|part| u64::from(part.events)).sum(),
             duplicate: 0,
             rejected: request.rejections.count,
-            errors: request.rejections.listed.into_iter().map(error).collect(),
+            errors: request.rejections.listed.iter().copied().map(error).collect(),
             token: None,
         }
     }

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use cluster::environment::{Clock, Network, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
 use futures::FutureExt;
@@ -102,7 +103,7 @@ impl Site {
             );
         let server = BoundServer::listen(&environment, "anywhere:0").await.unwrap();
         assert_eq!(server.address(), "pipe:1");
-        let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits);
+        let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits, Origins::default());
         Site { connect, server, environment }
     }
 
@@ -338,4 +339,42 @@ async fn shutdown_gives_up_after_its_grace() {
     // Let the request reach its handler before the server is told to stop.
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert!(!site.server.shutdown(Duration::from_secs(1)).await);
+}
+
+/// Begins HTTP/2 with a window of no bytes, so that no answer can be sent, and asks for `/hello` so often.
+async fn ask_without_reading(site: &Site, requests: u8) -> DuplexStream {
+    let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
+        [&[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream], payload].concat()
+    };
+    let mut bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, 0, 0, &[0, 4, 0, 0, 0, 0])].concat();
+    bytes.extend((0..requests).flat_map(|number| frame(1, 5, 2 * number + 1, b"\x82\x86\x04\x06/hello\x01\x01x")));
+    let mut stream = site.connect().await;
+    stream.write_all(&bytes).await.unwrap();
+    // Time is paused: this returns once the server has done all that it can.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    stream
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_answers_of_http_2_count_as_connections_until_their_client_is_cut_off() {
+    let limits = Limits { connections_max: 4, ..Limits::default() };
+    let site = Site::start(limits.clone()).await;
+    let hello = async || {
+        let mut stream = site.connect().await;
+        stream.write_all(HELLO).await.unwrap();
+        read_until(&mut stream, "\r\n").await
+    };
+    let (mut stuck, begin) = (ask_without_reading(&site, 3).await, tokio::time::Instant::now());
+    assert!(hello().await.contains("503"));
+    stuck.read_to_end(&mut Vec::new()).await.unwrap();
+    assert!(begin.elapsed() <= limits.header_timeout + limits.request_timeout);
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    assert!(hello().await.contains("200"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_client_of_http_2_does_not_hold_a_shutdown_up() {
+    let site = Site::start(Limits::default()).await;
+    let _idle = ask_without_reading(&site, 0).await;
+    assert!(site.server.shutdown(Duration::from_secs(1)).await);
 }

@@ -8,7 +8,7 @@ use crate::ingest::buffers::POOLED_BYTES_MIN;
 use crate::ingest::testing::{FakeLog, Fault, PARTITIONS, environment};
 use crate::metrics::{IngestMetrics, Metrics};
 use axum::body::Body;
-use axum::http::Request;
+use axum::http::{Request, header};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use serde_json::json;

@@ -21,6 +21,7 @@ pub use event::Event;
 pub(super) use event::check_time;
 
 use super::reason::Reason;
+use super::syntax::BYTE_ORDER_MARK;
 use crate::domain::{EventTime, ResponseTime, TimeLimits};
 use std::borrow::Cow;
 use std::io::BufRead;
@@ -116,6 +117,8 @@ impl Parser {
 /// Reads one line without its LF with the exact parser alone: slow, but it defines what the others must return. `None` for a blank
 /// line.
 pub fn exact_line<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Option<Event<'a>>, Reason> {
+    // Before any line, because files are joined.
+    let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
     if line.len() > LINE_BYTES_MAX {
         return Err(Reason::LineTooLong);

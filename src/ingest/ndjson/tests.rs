@@ -51,7 +51,7 @@ fn blank_lines_are_neither_events_nor_errors() {
 fn each_broken_rule_has_its_reason() {
     let time = "\"2024-02-29T12:00:00Z\"";
     for (text, reason) in [
-        (format!("\u{feff}{GOOD}"), Reason::InvalidJson),
+        (format!(" \u{feff}{GOOD}"), Reason::InvalidJson),
         (format!("{GOOD}{GOOD}"), Reason::InvalidJson),
         (format!("{GOOD} // x"), Reason::InvalidJson),
         (GOOD.replace('}', ",}"), Reason::InvalidJson),

@@ -1,18 +1,21 @@
 //! Turns what a question has found into a response, and counts it.
 
 use crate::domain::{AppId, Hour};
-use crate::http::Problem;
-use crate::query::answer::HourAnswer;
+use crate::http::{Problem, weight};
+use crate::query::answer::{HourAnswer, NotFound};
 use crate::query::answer_cache::{HourKey, SerializedAnswer};
+use crate::query::csv::{Shape, Table};
 use crate::query::error::Error;
 use crate::query::execute::Query;
 use crate::query::request::{Consistency, parse_quantiles};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_128;
 
 /// The `Retry-After` of a `503`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -23,6 +26,8 @@ pub struct Exchange<'a> {
     begin: Instant,
     /// The tags in its `If-None-Match`: answers that the client has already.
     if_none_match: Vec<&'a str>,
+    /// Whether its `Accept` prefers CSV to JSON.
+    wants_csv: bool,
 }
 
 impl<'a> Exchange<'a> {
@@ -34,32 +39,84 @@ impl<'a> Exchange<'a> {
             query,
             begin: Instant::now(),
             if_none_match: tags.flat_map(|tags| tags.split(',')).map(str::trim).collect(),
+            wants_csv: headers.contains_key(header::ACCEPT) && {
+                let csv = weight(headers, &header::ACCEPT, "text/csv");
+                let [json, any] = ["application/json", "*/*"].map(|name| weight(headers, &header::ACCEPT, name));
+                csv > json && csv >= any
+            },
         }
     }
 
+    /// Whether the answer will be CSV.
+    pub fn wants_csv(&self) -> bool {
+        self.wants_csv
+    }
+
     /// `200` with the answer, or `304` if the client has it already. The tag does not cover `as_of`.
-    pub fn respond(&self, answer: SerializedAnswer, as_of: Option<&impl Serialize>) -> Result<Response, Problem> {
-        let strong = answer.tag();
-        let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == strong;
-        let is_not_modified = self.if_none_match.iter().any(is_same);
-        let tag = if as_of.is_some() { answer.weak_tag() } else { strong }.clone();
-        let count = |body| self.query.unread_limit().count(body).map_err(|error| refusal(&error));
-        let body = match as_of {
-            _ if is_not_modified => Body::empty(),
-            Some(as_of) => count(answer.body_with(as_of))?.into(),
-            None => count(answer.body())?.into(),
+    pub async fn respond(
+        &self,
+        answer: SerializedAnswer,
+        shape: Shape,
+        as_of: Option<&(impl Serialize + Sync)>,
+    ) -> Result<Response, Problem> {
+        if self.wants_csv {
+            return Box::pin(self.respond_csv(answer.body(), shape, as_of)).await;
+        }
+        self.tagged(answer, as_of.is_some(), "application/json", |answer| match as_of {
+            Some(as_of) => answer.body_with(as_of),
+            None => answer.body(),
+        })
+    }
+
+    /// A table has no place for `next` and `as_of`, so they are headers.
+    async fn respond_csv(
+        &self,
+        json: Bytes,
+        shape: Shape,
+        as_of: Option<&(impl Serialize + Sync)>,
+    ) -> Result<Response, Problem> {
+        let json = self.query.unread_limit().count(json).map_err(|error| refusal(&error))?;
+        let convert = move || {
+            let Table { text, next } = Table::of(&json, shape).expect("answers have their shape");
+            let hash = xxh3_128(text.as_bytes());
+            (SerializedAnswer::new(text.into(), hash), next)
         };
-        let mut response = Response::new(body);
+        let (answer, next) = self.query.tasks().in_turn(convert).await;
+        let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
+        let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
+        for (name, value) in [("vary", Some("accept".to_owned())), ("hourmark-next", next), ("hourmark-as-of", as_of)] {
+            if let Some(value) = value {
+                response.headers_mut().insert(name, value.try_into().expect("cursors and numbers are ASCII"));
+            }
+        }
+        Ok(response)
+    }
+
+    /// An answer with its `ETag`, and with a body unless the client has that tag.
+    fn tagged(
+        &self,
+        answer: SerializedAnswer,
+        is_weak: bool,
+        media_type: &'static str,
+        body: impl FnOnce(SerializedAnswer) -> Bytes,
+    ) -> Result<Response, Problem> {
+        let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == answer.tag();
+        let is_known = self.if_none_match.iter().any(is_same);
+        let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
+        let mut response = Response::new(match is_known {
+            true => Body::empty(),
+            false => self.query.unread_limit().count(body(answer)).map_err(|error| refusal(&error))?.into(),
+        });
         let headers = response.headers_mut();
         // Three here, and `Date`, which the server adds.
         headers.reserve(4);
         headers.insert(header::ETAG, HeaderValue::from_maybe_shared(tag).expect("hexadecimal digits in quotes"));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-        if is_not_modified {
+        if is_known {
             self.query.metrics().not_modified.inc();
             *response.status_mut() = StatusCode::NOT_MODIFIED;
         } else {
-            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
         }
         Ok(response)
     }
@@ -86,7 +143,10 @@ pub async fn answer_hour(
 ) -> Response {
     let exchange = Exchange::begin(query, headers);
     let response = async {
-        let (row, as_of) = query.hour(&app, hour, consistency).await.map_err(|error| refusal_of_app(&error, &app))?;
+        let (row, as_of) = match query.hour(&app, hour, consistency).await {
+            Ok(found) => found,
+            Err(error) => return Ok(refusal_of_app(error, &app)),
+        };
         let key = HourKey { app, hour, quantiles };
         let answer = match query.answer_cache().get(&key, row.version) {
             Some(answer) => answer,
@@ -99,24 +159,26 @@ pub async fn answer_hour(
                 answer
             }
         };
-        exchange.respond(answer, as_of.as_ref())
+        exchange.respond(answer, Shape::Hour, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
 
 /// The refusal of a question about one app.
-pub fn refusal_of_app(error: &Error, app: &AppId) -> Problem {
-    match error {
-        Error::UnknownApp => {
-            let detail = format!("no event of the app {:?} has been taken", app.as_str());
-            Problem::new(StatusCode::NOT_FOUND, "unknown_app", detail)
-        }
-        Error::NoEvents => {
-            let detail = format!("the app {:?} has no events there", app.as_str());
-            Problem::new(StatusCode::NOT_FOUND, "no_events", detail)
-        }
-        other => refusal(other),
-    }
+pub fn refusal_of_app(error: Error, app: &AppId) -> Response {
+    let Error::NoEvents { is_known, as_of } = error else { return refusal(&error).into_response() };
+    let app = app.as_str();
+    let detail = match (&as_of, is_known) {
+        (None, false) => format!("no event of the app {app:?} has been taken"),
+        (None, true) => format!("the app {app:?} has no events there"),
+        (Some(_), _) => format!(
+            "this node's stored rollups have none of the app {app:?}{} yet; give the token of a write as `after` to \
+             wait for it, or ask with the default consistency",
+            if is_known { " there" } else { "" }
+        ),
+    };
+    let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
+    Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
 }
 
 /// The refusal of any question.

@@ -1,0 +1,87 @@
+//! Compresses answers for clients that ask for it.
+
+use super::negotiation::weight;
+use axum::body::Body;
+use axum::http::header::{self, HeaderValue};
+use axum::http::{HeaderMap, Response, StatusCode};
+use bytes::Bytes;
+use cluster::environment::Tasks;
+use hyper::body::Body as _;
+use std::io::Write as _;
+
+/// Smaller answers fit into one packet as they are.
+const BYTES_MIN: u64 = 1400;
+
+/// Larger answers are compressed off the async threads: this many bytes take gzip some 100 µs.
+const INLINE_BYTES_MAX: usize = 16 << 10;
+
+/// A way to compress.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    Gzip,
+    Zstd,
+}
+
+/// A compressed answer. It holds the original, which counts towards the limit of unread answers until it is dropped.
+struct Compressed {
+    bytes: Vec<u8>,
+    _original: Bytes,
+}
+
+impl AsRef<[u8]> for Compressed {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Encoding {
+    /// The one that a request asks for by name; zstd if it likes both, because that takes less time.
+    pub fn wanted(headers: &HeaderMap) -> Option<Encoding> {
+        headers.get(header::ACCEPT_ENCODING)?;
+        let [gzip, zstd] = ["gzip", "zstd"].map(|name| weight(headers, &header::ACCEPT_ENCODING, name));
+        (gzip.max(zstd) > 0.0).then_some(if zstd >= gzip { Encoding::Zstd } else { Encoding::Gzip })
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Encoding::Gzip => "gzip",
+            Encoding::Zstd => "zstd",
+        }
+    }
+
+    fn compress(self, original: Bytes) -> Bytes {
+        let bytes = match self {
+            Encoding::Zstd => zstd::bulk::compress(&original, 1),
+            Encoding::Gzip => {
+                let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(2));
+                encoder.write_all(&original).and_then(|()| encoder.finish())
+            }
+        };
+        let mut bytes = bytes.expect("compressing into memory does not fail");
+        bytes.shrink_to_fit();
+        Bytes::from_owner(Compressed { bytes, _original: original })
+    }
+}
+
+/// Whether an answer gains by being compressed.
+pub fn is_worthwhile(response: &Response<Body>) -> bool {
+    response.status() == StatusCode::OK && response.body().size_hint().exact().is_some_and(|bytes| bytes >= BYTES_MIN)
+}
+
+/// Compresses an answer that [`is_worthwhile`].
+pub async fn compress(response: Response<Body>, encoding: Encoding, tasks: &Tasks) -> Response<Body> {
+    let (mut head, body) = response.into_parts();
+    let original = axum::body::to_bytes(body, usize::MAX).await.expect("a body of a known size is in memory");
+    let compressed = match original.len() {
+        ..=INLINE_BYTES_MAX => encoding.compress(original),
+        _ => tasks.in_turn(move || encoding.compress(original)).await,
+    };
+    head.headers.remove(header::CONTENT_LENGTH);
+    head.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding.name()));
+    head.headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
+    // A strong tag promises the very same bytes.
+    if let Some(tag) = head.headers.get_mut(header::ETAG).filter(|tag| !tag.as_bytes().starts_with(b"W/")) {
+        *tag = HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()).expect("a header's value stays one");
+    }
+    Response::from_parts(head, compressed.into())
+}
