@@ -184,7 +184,7 @@ pub enum Fault {
     /// A node's disk is full.
     FullDisk { who: Who, ms: u64 },
     /// A node's files are copied. After `after_ms` it loses power, and comes back with the copy. The others refuse it if it has forgotten
-    /// anything, and the operator removes it by force.
+    /// anything, and the operator removes it by force. A copy that is too fresh to be noticed is not put back.
     OldCopy { who: Who, after_ms: u64, down_ms: u64 },
     /// Like `OldCopy`, but with a snapshot of the whole disk: nothing in the files shows that they were set back.
     OldSnapshot { who: Who, after_ms: u64, down_ms: u64 },

@@ -43,9 +43,7 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     while !shared.faults_are_over.get() {
         watch_replicas(actor, &mut digests).await?;
     }
-    until(ANSWERED_WITHIN, "clients' last requests are not answered", || shared.running.get() == 0).await?;
-    let hosts = shared.hosts();
-    serves_again(&actor.client, &hosts, WHOLE_WITHIN).await?;
+    let hosts = until_whole(actor).await?;
     for (number, host) in (1..).zip(&hosts) {
         takes_events(actor, host, number).await?;
     }
@@ -68,6 +66,21 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
         trace::line(format_args!("{host} answers exactly what was acked"));
     }
     Ok(())
+}
+
+/// Waits until clients and the operator are done and the cluster is complete, and returns its nodes. It begins anew if a node is lost
+/// meanwhile: an old copy is refused only when it reaches the node that knows better, which may be after the last fault.
+async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
+    let shared = &actor.shared;
+    loop {
+        let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
+        until(ANSWERED_WITHIN, "clients' last requests are not answered", is_done).await?;
+        let hosts = shared.hosts();
+        let whole = serves_again(&actor.client, &hosts, WHOLE_WITHIN).await;
+        if hosts == shared.hosts() {
+            return whole.map(|()| hosts);
+        }
+    }
 }
 
 /// Sends events for many apps to one node, which must ack them: a cluster that only answers questions does not serve.

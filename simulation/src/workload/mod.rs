@@ -12,7 +12,8 @@ mod shared;
 mod values;
 
 use actor::Actor;
-use futures::future::{LocalBoxFuture, join_all};
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, join, join_all, pending};
 pub use shared::{Order, Shared};
 use std::rc::Rc;
 
@@ -38,9 +39,10 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         running.push(Box::pin(rude::run(actor("rude"))));
     }
     let judge = judge::run(actor("judge"));
-    if shared.plan.has_operator() {
-        running.push(Box::pin(operator::run(actor("operator"))));
-    }
+    let operator = match shared.plan.has_operator() {
+        true => operator::run(actor("operator")).boxed_local(),
+        false => pending().boxed_local(),
+    };
     if load.erases && !shared.may_miss {
         running.push(Box::pin(eraser::run(actor("eraser"))));
     }
@@ -51,7 +53,10 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
             client.await;
             shared.running.update(|running| running - 1);
         });
-        futures::future::join(join_all(all), judge).await;
-        Ok(())
+        tokio::select! {
+            biased;
+            never = operator => match never {},
+            _ = join(join_all(all), judge) => Ok(()),
+        }
     })
 }

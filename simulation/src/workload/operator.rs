@@ -6,20 +6,24 @@ use crate::coverage;
 use crate::invariants::Violation;
 use crate::node_start::node_name;
 use serde_json::Value;
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Pause between two looks at how far a node is.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Runs until all orders are carried out and no new ones can come.
-pub(super) async fn run(mut actor: Actor) {
+/// Carries orders out until the run ends: a node may stop for good after the last fault, too.
+pub(super) async fn run(mut actor: Actor) -> Infallible {
     actor.shared.begun().await;
     loop {
         let order = actor.shared.orders.borrow_mut().pop_front();
         match order {
-            Some(order) => carry_out(&mut actor, order).await,
-            None if actor.shared.faults_are_over.get() => return,
+            Some(order) => {
+                actor.shared.running.update(|running| running + 1);
+                carry_out(&mut actor, order).await;
+                actor.shared.running.update(|running| running - 1);
+            }
             None => sleep(LOOK_EVERY).await,
         }
     }

@@ -34,7 +34,7 @@ pub struct Shared {
     pub has_ended: Cell<bool>,
     /// Set when all faults have ended.
     pub faults_are_over: Cell<bool>,
-    /// Clients that have not finished yet.
+    /// Clients that have not finished yet, and the operator while it carries an order out.
     pub running: Cell<u64>,
     /// Requests that were answered only after a retry.
     pub retried: Cell<u64>,

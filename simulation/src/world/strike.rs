@@ -9,6 +9,7 @@ use crate::node_start::node_name;
 use crate::schedule::{Fault, Operation, Place, Who};
 use crate::workload::Order;
 use crate::{coverage, observe, timeline, trace};
+use cluster::environment::Disk as _;
 use cluster::log::LogConfig;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -257,8 +258,10 @@ impl World {
             let disk = &self.node(node).hardware.disk;
             if is_snapshot {
                 disk.roll_back(&copy)
-            } else {
+            } else if is_noticed(&copy, disk) {
                 disk.restore(&copy)
+            } else {
+                return trace::line(format_args!("n{node} keeps its files: the copy is too fresh to be noticed"));
             }
             self.watch.borrow_mut().bit_flipped(&node_name(node));
         }
@@ -335,6 +338,13 @@ impl World {
             self.start(number);
         }
     }
+}
+
+/// Whether the node has renewed one of the files by which it notices a copy. It does so within a second of an ack, and
+/// `docs/guarantees.md` promises nothing for a directory that is stale by less.
+fn is_noticed(copy: &SimulatedDisk, disk: &SimulatedDisk) -> bool {
+    let birth = |disk: &SimulatedDisk, name: &str| disk.fork().birth(name.as_ref()).ok().flatten();
+    ["incarnation", "incarnations"].into_iter().any(|name| birth(copy, name) != birth(disk, name))
 }
 
 /// The files in which a bit may flip, with their contents.
