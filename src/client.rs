@@ -15,8 +15,9 @@ mod tls;
 
 pub use error::{Error, Refusal};
 pub use servers::without_secret;
-pub use tls::Trust;
+pub use tls::{Credentials, Encrypter};
 
+use crate::admin::SecurityAnswer;
 use crate::format::Token;
 use attempt::{Cause, Reply, attempt};
 use bytes::Bytes;
@@ -55,6 +56,7 @@ const NOTIFY_AFTER: Duration = Duration::from_secs(1);
 pub struct Client {
     http: reqwest::Client,
     servers: Servers,
+    credentials: Credentials,
     /// [`ATTEMPT_TIMEOUT`]; less in tests.
     attempt_timeout: Duration,
     /// Gets a line when there is no answer for long; `has_notified` is set until there is one.
@@ -140,17 +142,20 @@ enum Kind {
 impl Client {
     /// A client of the cluster whose nodes serve at `addresses`: URLs or `host:port`, at least one.
     pub fn new(addresses: &[String]) -> Result<Client, Error> {
-        Client::trusting(addresses, &Trust::System)
+        Client::with(addresses, &Credentials::default())
     }
 
-    /// Like [`Client::new`], with the certificates that it trusts.
-    pub fn trusting(addresses: &[String], trust: &Trust) -> Result<Client, Error> {
+    /// Like [`Client::new`], with what it trusts and shows.
+    pub fn with(addresses: &[String], credentials: &Credentials) -> Result<Client, Error> {
         let servers = Servers::new(addresses)?;
         let http = reqwest::Client::builder()
             .no_proxy()
             // Following one would turn a POST into a GET, or take events elsewhere.
             .redirect(reqwest::redirect::Policy::none())
-            .tls_backend_preconfigured(trust.config(servers.has_tls()))
+            .tls_backend_preconfigured(credentials.config(servers.has_tls()))
+            .default_headers(
+                credentials.authorization().map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
+            )
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(ATTEMPT_TIMEOUT)
             .build()
@@ -158,10 +163,26 @@ impl Client {
         Ok(Client {
             http,
             servers,
+            credentials: credentials.clone(),
             attempt_timeout: ATTEMPT_TIMEOUT,
             notify: None,
             has_notified: AtomicBool::new(false),
         })
+    }
+
+    /// A client of one node of the same cluster, which is protected as `security` says. It speaks TLS if this one and the cluster do.
+    pub fn of_node(&self, address: &str, security: &SecurityAnswer) -> Result<Client, Error> {
+        let is_https = self.servers.has_tls() && security.https;
+        let server = format!("{}://{address}", if is_https { "https" } else { "http" });
+        if security.needs_key && self.servers.has_tls() && !is_https {
+            let why =
+                "it speaks no TLS, and a key for https is not sent without; name the nodes themselves in --server";
+            return Err(Error::Unreachable { server, why: why.to_owned() });
+        }
+        let mut credentials = self.credentials.clone();
+        // An open cluster needs none, and a password may be that of a proxy.
+        credentials.key = self.servers.password().or(credentials.key).filter(|_| security.needs_key);
+        Client::with(&[server], &credentials)
     }
 
     /// Has `notify` called with a line for people when a request has had no answer for a second, at most once until there is

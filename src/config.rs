@@ -5,9 +5,13 @@
 //! environment, file, default. The help of `hourmark start` and `docs/configuration.md` are printed from [`SETTINGS`].
 
 mod memory;
+mod setting;
 mod settings;
+mod table;
 
-pub use settings::{Config, SETTINGS, Setting};
+pub use setting::Setting;
+pub use settings::Config;
+pub use table::SETTINGS;
 
 use crate::domain::{format_bytes, format_duration};
 use std::collections::BTreeMap;
@@ -29,12 +33,12 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The configuration file is not TOML.
-    #[error("--config {}: not a TOML file: {source}", path.display())]
+    #[error("--config {}: not a TOML file: {reason}", path.display())]
     NotToml {
         /// The file.
         path: PathBuf,
-        /// Where and why.
-        source: toml::de::Error,
+        /// Where and why, without the line itself, which may have a secret.
+        reason: String,
     },
     /// The configuration file names a setting that does not exist.
     #[error("--config {}: unknown setting `{name}`; `hourmark start --help` lists all settings", path.display())]
@@ -107,12 +111,43 @@ impl Config {
     }
 
     /// The address that clients are told. `port` is the real port of the HTTP listener. For a node that listens on every
-    /// interface, the host is that of `cluster_addr`.
+    /// interface, the host is the one that other nodes are told.
     pub fn advertised_http_address(&self, port: &str) -> String {
+        if !self.advertise_http_addr.is_empty() {
+            return self.advertise_http_addr.clone();
+        }
         let is_everywhere = is_unspecified(&self.http_addr);
-        let address = if is_everywhere { &self.cluster_addr } else { &self.http_addr };
+        let address = if is_everywhere { self.advertised_cluster_address() } else { &self.http_addr };
         let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         format!("{host}:{port}")
+    }
+
+    fn advertised_cluster_address(&self) -> &String {
+        if self.advertise_cluster_addr.is_empty() { &self.cluster_addr } else { &self.advertise_cluster_addr }
+    }
+
+    /// A file that would be left unused is an error: its port would be open, and the operator would not know.
+    fn validate_files(&self) -> Result<(), Error> {
+        let has = |file: &String| !file.is_empty();
+        let needs = [
+            ("tls_cert", has(&self.tls_cert), "tls_key", has(&self.tls_key)),
+            ("tls_key", has(&self.tls_key), "tls_cert", has(&self.tls_cert)),
+            ("tls_client_ca", has(&self.tls_client_ca), "tls_cert", has(&self.tls_cert)),
+            ("cluster_cert", has(&self.cluster_cert), "cluster_key", has(&self.cluster_key)),
+            ("cluster_key", has(&self.cluster_key), "cluster_cert", has(&self.cluster_cert)),
+            ("cluster_cert", has(&self.cluster_cert), "cluster_ca", has(&self.cluster_ca)),
+            (
+                "cluster_ca",
+                has(&self.cluster_ca),
+                "tls_cert or cluster_cert",
+                has(&self.tls_cert) || has(&self.cluster_cert),
+            ),
+            ("join_token", self.join_token.is_some(), "cluster_ca", has(&self.cluster_ca)),
+        ];
+        match needs.into_iter().find(|(_, is_given, _, is_met)| *is_given && !is_met) {
+            Some((given, _, needed, _)) => Err(Error::Conflict(format!("{given} needs {needed} as well"))),
+            None => Ok(()),
+        }
     }
 
     /// Checks what the limits of single settings cannot: whether settings fit together.
@@ -122,10 +157,11 @@ impl Config {
         if http_addr == cluster_addr && !http_addr.ends_with(":0") {
             return conflict(format!("http_addr and cluster_addr are both {http_addr}: give them different ports"));
         }
+        let cluster_addr = self.advertised_cluster_address();
         if is_unspecified(cluster_addr) {
             return conflict(format!(
                 "cluster_addr = {cluster_addr}: other nodes dial this address, so name the one that they reach this node \
-                 at, such as 10.0.0.5:3601"
+                 at, such as 10.0.0.5:3601, there or in advertise_cluster_addr"
             ));
         }
         if !self.join.is_empty() && self.join.iter().all(|member| member == cluster_addr) {
@@ -165,7 +201,7 @@ impl Config {
                 format_duration(self.election_timeout_min)
             ));
         }
-        Ok(())
+        self.validate_files()
     }
 
     fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
@@ -181,7 +217,7 @@ impl Config {
     fn take(&mut self, setting: &Setting, values: &[String], origin: &str) -> Result<(), Error> {
         setting.set(self, values).map_err(|why| Error::Value {
             name: setting.name,
-            value: values.join(","),
+            value: if setting.is_secret() { "***".to_owned() } else { values.join(",") },
             origin: origin.to_owned(),
             why,
         })
@@ -190,7 +226,11 @@ impl Config {
 
 fn read_table(path: &Path) -> Result<toml::Table, Error> {
     let text = std::fs::read_to_string(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-    text.parse().map_err(|source| Error::NotToml { path: path.to_owned(), source })
+    text.parse().map_err(|error: toml::de::Error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let reason = format!("line {}: {}", before.split('\n').count(), error.message());
+        Error::NotToml { path: path.to_owned(), reason }
+    })
 }
 
 /// Converts the value of a TOML key into the texts that a flag would have.

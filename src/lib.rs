@@ -5,6 +5,7 @@
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
+pub mod access;
 pub mod admin;
 pub mod aggregate;
 pub mod client;

@@ -6,8 +6,10 @@
 //!
 //! The text has the format of Prometheus (0.0.4), or OpenMetrics 1.0 for clients that prefer it.
 
+mod access;
 mod exposition;
 
+pub use access::AccessMetrics;
 pub use exposition::Exposition;
 
 use cluster::environment::lock;
@@ -38,6 +40,8 @@ pub struct Metrics {
     pub store: StoreMetrics,
     /// Answering questions.
     pub query: QueryMetrics,
+    /// Keys and certificates.
+    pub access: AccessMetrics,
     /// Figures that are read when they are asked for.
     pub board: Board,
     registry: Arc<Registry>,
@@ -128,9 +132,10 @@ impl Metrics {
             StoreMetrics::register(registry.sub_registry_with_prefix("store")),
             QueryMetrics::register(registry.sub_registry_with_prefix("query")),
         );
+        let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"));
         registry.register_collector(Box::new(board.clone()));
         let (ingest, aggregate, store, query) = metrics;
-        Metrics { ingest, aggregate, store, query, board, registry: Arc::new(registry) }
+        Metrics { ingest, aggregate, store, query, access, board, registry: Arc::new(registry) }
     }
 
     /// Formats all metrics for `/metrics`.

@@ -94,3 +94,8 @@ fn stored_rollups_are_written_as_they_were_read() {
 fn a_snapshot_is_refused_or_installed_whole() {
     holds("snapshot", fuzz::snapshot::check);
 }
+
+#[test]
+fn keys_and_certificates_are_refused_or_understood() {
+    holds("secrets", fuzz::secrets::check);
+}

@@ -51,6 +51,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("caches-erased", "erase-under-fire", "erased-exactly"),
     ("skips-erasure", "erase-under-fire", "erased-exactly"),
     ("expired-returns", "erase-under-fire", "erased-exactly"),
+    ("keeps-removed-keys", "keys-under-fire", "kept-out"),
+    ("falls-back-for-ever", "bad-certificates", "kept-out"),
 ];
 
 /// The invariant that a run violates, if any.

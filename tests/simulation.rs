@@ -41,6 +41,16 @@ fn the_same_seed_gives_the_same_trace_in_two_processes() {
 }
 
 #[test]
+fn a_run_with_keys_and_tls_reaches_what_it_is_about_and_can_be_repeated() {
+    let run = || text(&simulate(&["--scenario", "bad-certificates", "--seed", "2", "-o", "json"]).stdout);
+    let (once, again) = (run(), run());
+    assert_eq!(once, again);
+    for expected in ["\"violated\":null", "plain_text_ended", "certificate_replaced", "key_removed", "over_quota"] {
+        assert!(once.contains(expected), "{expected} in {once}");
+    }
+}
+
+#[test]
 fn a_run_is_saved_replayed_and_shown() {
     let ran = simulate(&[
         "--scenario",

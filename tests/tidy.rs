@@ -11,10 +11,22 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     ("ractor", &["src/aggregate/"]),
     ("sled::", &["src/rollup/"]),
     ("sketches_ddsketch", &["src/domain/sketch.rs"]),
-    ("axum", &["src/http/", "src/ingest/http", "src/query/http", "src/admin/http", "src/client", "tests/"]),
+    (
+        "axum",
+        &[
+            "src/http/",
+            "src/ingest/http",
+            "src/query/http",
+            "src/admin/http",
+            "src/access/http",
+            "src/client",
+            "tests/",
+        ],
+    ),
     ("clap::", &["src/cli/"]),
     ("reqwest", &["src/client"]),
-    ("rustls", &["src/client/tls.rs"]),
+    ("rustls", &["src/client/tls.rs", "cluster/src/tls/"]),
+    ("rcgen", &["cluster/src/tls/authority.rs"]),
     ("turmoil", &["simulation/"]),
 ];
 
@@ -26,6 +38,7 @@ const WALLS: &[(&str, &[&str])] = &[
     ("src/aggregate/", &["ingest", "query", "rollup", "http", "config", "node"]),
     ("src/rollup/", &["ingest", "aggregate", "query", "http", "config", "node"]),
     ("src/query/", &["ingest", "aggregate", "rollup", "config", "node"]),
+    ("src/access/", &["ingest", "aggregate", "rollup", "query", "admin", "config", "node"]),
     ("src/admin/", &["ingest", "aggregate", "rollup", "query", "config", "node"]),
 ];
 
@@ -34,6 +47,9 @@ const CLUSTER_MODULES: &[&str] = &[
     "planted",
     "ids",
     "environment",
+    "secret",
+    "tls",
+    "listener",
     "state_machine",
     "log",
     "config",
@@ -48,13 +64,16 @@ const CLUSTER_MODULES: &[&str] = &[
     "node",
     "router",
     "steward",
+    "encryption",
     "level",
     "hosting",
     "space",
     "announce",
+    "admission",
     "requests",
     "rejoin",
     "start",
+    "access",
     "cluster",
 ];
 

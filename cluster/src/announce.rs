@@ -24,7 +24,7 @@ pub async fn find_others(node: Arc<Node>) {
         }
         for address in node.config().join.iter().filter(|address| **address != node.address.cluster) {
             let here = Ask::Announce { cluster: node.cluster, id: node.id(), node: node.address.clone() };
-            let answered = join::ask(node.environment(), address, &here, ROUND_INTERVAL).await;
+            let answered = join::ask(node.environment(), node.transport().gate(), address, &here, ROUND_INTERVAL).await;
             if let Ok((other, _)) = answered
                 && other.cluster == node.cluster
                 && other.node != node.id()
@@ -62,7 +62,7 @@ async fn learn_addresses(node: &Node) -> Infallible {
             node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id))
         {
             if let Ok((_, Answer::Nodes(others))) =
-                join::ask(node.environment(), &address, &question, ROUND_INTERVAL).await
+                join::ask(node.environment(), node.transport().gate(), &address, &question, ROUND_INTERVAL).await
             {
                 let missing = others.iter().filter(|(id, ..)| !node.is_reached(*id));
                 missing.for_each(|(id, _, address)| node.machine.note_address(*id, address));

@@ -1,5 +1,6 @@
 //! The interface of this crate: a node of a cluster.
 
+use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::environment::Environment;
 use crate::error::Error;
@@ -89,6 +90,17 @@ impl Cluster {
         let mut states = self.node.machine.watch();
         let is_known = timeout_at(deadline, states.wait_for(|state| state.features.revision >= revision)).await.is_ok();
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    }
+
+    /// Keys, join tokens and the audit.
+    pub fn access(&self) -> Access {
+        Access { node: self.node.clone() }
+    }
+
+    /// Why this node should take nothing from clients, although it could: it has created a cluster of its own, and another one keeps
+    /// calling it as a member.
+    pub fn conflict(&self) -> Option<String> {
+        self.node.conflict()
     }
 
     /// The nodes that hold a replica of a partition, or are about to.
@@ -227,6 +239,9 @@ impl Cluster {
 
     /// Whether reads and writes can be served; if not, why.
     pub fn ready(&self) -> Result<(), String> {
+        if let Some(reason) = self.conflict() {
+            return Err(reason);
+        }
         if !self.node.context.log.accepts_appends() {
             return Err("the disk is full, or too many files are open: writes are refused until that ends".to_owned());
         }

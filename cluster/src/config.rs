@@ -1,6 +1,8 @@
 //! The settings of a node's cluster part, each with unit, default, limit and reason.
 
 use crate::log::LogConfig;
+use crate::secret::Secret;
+use crate::tls::Tls;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -18,6 +20,9 @@ pub struct Build {
 
 /// The feature level of a build that says nothing of itself, and of a cluster until it is raised.
 pub const FIRST_LEVEL: u16 = 1;
+
+/// The feature level of keys, certificates of nodes, join tokens and the audit.
+pub const PROTECTION_LEVEL: u16 = 3;
 
 impl Default for Build {
     /// The only release that says nothing of itself.
@@ -40,6 +45,15 @@ pub struct Config {
     /// Where the node listens for other nodes, `host:port`; port 0 takes a free one. Other nodes are given the address as it is
     /// written here, host names unresolved. Default `127.0.0.1:3601`.
     pub cluster_address: String,
+    /// What other nodes are given instead, where they reach this one by another address. Default: none.
+    pub advertised_address: Option<String>,
+    /// This node's certificate and the cluster's CA. Default: none, so that it speaks plain text only.
+    pub tls: Option<Tls>,
+    /// Lets a new node into a cluster whose nodes have certificates.
+    pub join_token: Option<Secret>,
+    /// How long a node with an empty directory and no `join` listens for calls of another cluster before it creates one. With `None`,
+    /// the default, it does not mind such calls later either.
+    pub founding_wait: Option<Duration>,
     /// Members of the cluster to enter, `host:port` each. Empty in an empty data directory creates a new cluster. A node that
     /// already belongs to a cluster asks them whether it is the same one.
     pub join: Vec<String>,
@@ -115,6 +129,10 @@ impl Default for Config {
             keeps_name: false,
             http_address: String::new(),
             cluster_address: "127.0.0.1:3601".to_owned(),
+            advertised_address: None,
+            tls: None,
+            join_token: None,
+            founding_wait: None,
             join: Vec::new(),
             is_restored: false,
             wait_for_all: Duration::ZERO,

@@ -3,6 +3,7 @@
 //! Each node reports the level of its build. When all members have reported a higher one than the cluster has, the metadata's leader
 //! raises it. It never goes down, and a node below it is not let in, or stops.
 
+use crate::encryption;
 use crate::ids::GroupId;
 use crate::membership::command::{Command, Standing};
 use crate::node::Node;
@@ -34,11 +35,11 @@ pub async fn raise(node: &Arc<Node>) {
     }
 }
 
-/// An error if this build is too old for the cluster.
+/// An error if this build is too old for the cluster, or this node lacks the certificate that it demands.
 pub fn check_own(node: &Node) -> Result<(), String> {
     let (own, level) = (node.config().build.feature_level, node.state().features.level);
     if own >= level {
-        return Ok(());
+        return encryption::check_own(node.config(), &node.state(), node.id());
     }
     Err(format!(
         "this build has feature level {own}, and is too old for its cluster, which has {level}: start a newer one"

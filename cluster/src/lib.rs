@@ -16,28 +16,34 @@
 //!
 //! The modules from the top down; each uses only those below it:
 //!
-//! - `cluster`: the interface. `start`: from a data directory to a running node. `rejoin`: asking the others before a restart.
-//! - `requests`: what other nodes ask. `announce`: telling them a new address. `space`: purging idle groups.
-//! - `hosting`: opening and closing replicas. `level`: what all members understand. `steward`: changing the members and leaders of groups.
+//! - `cluster`, `access`: the interface. `start`: from a data directory to a running node. `rejoin`: asking the others before a restart.
+//! - `requests`: what other nodes ask. `admission`: letting a node in. `announce`: telling them a new address. `space`: purging idle groups.
+//! - `hosting`: opening and closing replicas. `level`: what all members understand. `encryption`: the end of plain text.
+//! - `steward`: changing the members and leaders of groups.
 //! - `router`: appends and calls to the right node.
 //! - `node`: the replicas of this node, and what it knows of the others (`status`).
 //! - `membership`: the metadata group's state, and how a node enters the cluster.
 //! - `partition`: a replica as leader and follower. `raft`: consensus, by openraft.
 //! - `envelope`, `message`, [`transport`]: how nodes talk to each other.
 //! - [`log`]: the write-ahead log of all groups.
+//! - [`listener`]: accepts connections for all protocols. [`tls`]: certificates. `secret`: keys and tokens.
 //! - `state_machine`: what the product supplies. [`environment`]: network, disk, clock, random numbers, tasks. `ids`.
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
+mod access;
+mod admission;
 mod announce;
 mod cluster;
 mod config;
+mod encryption;
 mod envelope;
 pub mod environment;
 mod error;
 mod hosting;
 mod ids;
 mod level;
+pub mod listener;
 pub mod log;
 mod membership;
 mod message;
@@ -49,24 +55,29 @@ mod raft;
 mod rejoin;
 mod requests;
 mod router;
+mod secret;
 mod space;
 mod start;
 mod state_machine;
 mod status;
 mod steward;
+pub mod tls;
 pub mod transport;
 
+pub use access::Access;
 pub use cluster::Cluster;
-pub use config::{Build, Config, PAYLOAD_BYTES_MAX, ip_of};
+pub use config::{Build, Config, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL, ip_of};
 pub use error::Error;
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use membership::command::Standing;
+pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;
 pub use partition::{AppendError, Appended, ReadError, ReaderPosition, Replica};
 pub use raft::seed_consensus;
 pub use router::{CallError, Target};
+pub use secret::{Secret, SecretHash};
 pub use state_machine::{
-    Begun, Committed, DeferredWork, Durable, HISTORY, Host, Pace, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot,
-    SnapshotChunks, StateMachine,
+    Begun, Committed, DeferredWork, Durable, HISTORY, Host, KeySource, Pace, Payload, SNAPSHOT_CHUNK_BYTES_MAX,
+    Snapshot, SnapshotChunks, StateMachine,
 };
 pub use status::{NodeStatus, PartitionStatus, Status};

@@ -4,19 +4,22 @@ use crate::config::{Build, Config};
 use crate::environment::{Environment, lock, read_lock, write_lock};
 use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId};
 use crate::membership::command::{NodeAddress, Standing};
+use crate::membership::enter::still_called;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::machine::Machine;
 use crate::membership::state::State;
+use crate::membership::trust::Trust;
 use crate::partition::{Donors, Leaderships, Replica};
 use crate::raft::GroupContext;
 use crate::state_machine::Host;
-use crate::status::{LedReport, NodeStatus, PartitionStatus, Report, Reports, Status};
+use crate::status::{LedReport, NodeStatus, PartitionStatus, Progress, Report, Reports, Status};
 use crate::transport::Transport;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// What keeps a replica from being opened.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -39,6 +42,9 @@ pub struct Node {
     pub(crate) reports: Reports,
     /// The processes that run as the other nodes.
     pub(crate) incarnations: Arc<Incarnations>,
+    pub(crate) trust: Arc<Trust>,
+    /// The other cluster that last took this node for a member, and when.
+    called_by: Mutex<Option<(ClusterId, Instant)>>,
     host: Arc<dyn Host>,
     pub(crate) donors: Donors,
     replicas: RwLock<BTreeMap<GroupId, Replica>>,
@@ -61,6 +67,7 @@ impl Node {
         machine: Arc<Machine>,
         host: Arc<dyn Host>,
         incarnations: Arc<Incarnations>,
+        trust: Arc<Trust>,
     ) -> Node {
         Node {
             cluster,
@@ -70,6 +77,8 @@ impl Node {
             leaderships: Leaderships::default(),
             reports: Reports::default(),
             incarnations,
+            trust,
+            called_by: Mutex::default(),
             host,
             donors: Donors::default(),
             replicas: RwLock::default(),
@@ -109,6 +118,30 @@ impl Node {
     pub fn has_left(&self) -> bool {
         let state = self.state();
         *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == Standing::Left)
+    }
+
+    /// Notes that a node of another cluster has taken this one for a member.
+    pub fn note_call(&self, cluster: ClusterId) {
+        let was_known = self.conflict().is_some();
+        *lock(&self.called_by) = Some((cluster, Instant::now()));
+        if let Some(reason) = self.conflict().filter(|_| !was_known) {
+            tracing::error!(%reason, "this node takes no events");
+        }
+    }
+
+    /// Says what to do if this node has probably created its cluster by mistake, while the nodes of its real one were away.
+    pub fn conflict(&self) -> Option<String> {
+        let (config, (cluster, at)) = (self.config(), (*lock(&self.called_by))?);
+        let is_alone = config.founding_wait.is_some() && config.join.is_empty() && self.state().nodes.len() == 1;
+        let start = "start it with an empty directory, which drops what it has taken since, and";
+        (is_alone && at.elapsed() < 2 * config.alive_timeout)
+            .then(|| still_called(&format!("nodes of cluster {cluster}"), start))
+    }
+
+    /// How far this node is with what protects the cluster.
+    pub fn progress(&self) -> Progress {
+        let (keys_revision, nodes) = (self.machine.durable_keys(), self.state().nodes.len() as u64);
+        Progress { keys_revision, nodes, has_certificate: self.config().tls.is_some() }
     }
 
     /// The partition of each slot; empty before the cluster is created.

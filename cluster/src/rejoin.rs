@@ -128,7 +128,8 @@ impl Answers {
     /// Asks at all addresses. Returns whether a node refuses this one for now.
     async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &Ask) -> Result<bool, Error> {
         let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
-        let answers = addresses.iter().map(|address| join::ask(node.environment(), address, question, ANSWER_TIMEOUT));
+        let (environment, gate) = (node.environment(), node.transport().gate());
+        let answers = addresses.iter().map(|address| join::ask(environment, gate, address, question, ANSWER_TIMEOUT));
         let mut is_refused = false;
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {

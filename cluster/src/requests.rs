@@ -1,28 +1,28 @@
 //! Requests of other nodes: which part of this node answers which kind.
 
-use crate::config::FIRST_LEVEL;
+use crate::admission;
 use crate::envelope;
 use crate::environment::lock;
-use crate::ids::{GroupId, NodeId};
+use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::log::Log;
+use crate::membership::command::Command;
 use crate::membership::incarnations::{Incarnations, SILENCE_MAX};
 use crate::membership::join::{Answer, Ask};
-use crate::membership::machine::{self, Machine};
+use crate::membership::machine::Machine;
 use crate::message;
 use crate::node::{Node, Obstacle};
 use crate::partition::Donors;
 use crate::status::Report;
 use crate::steward;
+use crate::tls::Certificate;
 use crate::transport::{
-    Directory, Handler, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Reply, Request,
+    Directory, Handler, Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Reply, Request,
+    Roster as _,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// How long this node tries to get the metadata group's decision on a node that asks to enter.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Gives the transport's requests to the node, and other nodes' addresses to the transport.
 ///
@@ -93,7 +93,23 @@ impl RequestHandler {
 impl Handler for RequestHandler {
     fn accept(&self, from: Peer, request: Request, reply: Reply) {
         if let Some(node) = self.node.get().and_then(Weak::upgrade) {
-            accept(&node, self.incarnation.get(), from, request, reply);
+            accept(&node, from, request, reply);
+        }
+    }
+
+    fn accept_stranger(&self, certificate: Option<&Certificate>, request: Request, reply: Reply) {
+        let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
+        let (own, certificate) = (self.incarnation.get().cloned(), certificate.cloned());
+        node.clone().environment().tasks.spawn("join", async move {
+            if let Some(answer) = answer_join(&node, own, certificate, &request.header).await {
+                envelope::answer(reply, &answer);
+            }
+        });
+    }
+
+    fn refused(&self, cluster: ClusterId) {
+        if let Some(node) = self.node.get().and_then(Weak::upgrade) {
+            node.note_call(cluster);
         }
     }
 
@@ -150,18 +166,18 @@ impl Directory for RequestHandler {
 
 /// Answers a request, or gives it to the part of the node that does. A reply that is dropped tells the sender that there will be no
 /// answer.
-fn accept(node: &Arc<Node>, own: Option<&Incarnation>, from: Peer, request: Request, reply: Reply) {
+fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
     let tasks = &node.environment().tasks;
     match (request.kind, from) {
-        (message::JOIN, _) => drop(tasks.spawn("join", answer_join(node.clone(), own.cloned(), request, reply))),
-        (_, Peer::Stranger) => {}
+        (message::JOIN, _) | (_, Peer::Stranger) => {}
         (message::FORWARD | message::CALL, _) => {
             tasks.spawn("forward", node.clone().serve_forwarded(request, reply));
         }
         (message::REPORT, Peer::Node(from)) => {
-            if let Ok((report, log, address, build)) = steward::decode_report(&request.header) {
+            if let Ok((report, log, address, build, progress)) = steward::decode_report(&request.header) {
                 node.incarnations.note_log(from, log);
                 node.reports.note_build(from, build);
+                progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));
                 // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of an `Ask::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
@@ -189,55 +205,40 @@ fn take_report(node: &Node, from: NodeId, report: Report) {
     node.reports.insert(from, report);
 }
 
-/// Has the metadata group decide on a node that wants to enter, or that has moved.
-async fn answer_join(node: Arc<Node>, own: Option<Incarnation>, request: Request, reply: Reply) {
-    let Ok(ask) = envelope::decode::<Ask>(&request.header) else { return };
-    let is_moved = match &ask {
-        Ask::Enter { node: new, .. } => {
-            let own = envelope::decode::<(Ask, u16)>(&request.header).map_or(FIRST_LEVEL, |(_, level)| level);
-            let level = node.state().features.level;
-            if own < level {
-                tracing::warn!(address = new.cluster, own, level, "a node is too old for the cluster's feature level");
-                // A build of the first level understands no other refusal.
-                return envelope::answer(
-                    reply,
-                    &if own == FIRST_LEVEL { Answer::Refused } else { Answer::TooOld(level) },
-                );
-            }
-            false
-        }
-        Ask::Nodes { cluster } if *cluster == node.cluster => {
+/// Answers a node that wants to enter, starts again or has moved. `None` if the question cannot be read.
+async fn answer_join(
+    node: &Arc<Node>,
+    own: Option<Incarnation>,
+    certificate: Option<Certificate>,
+    header: &[u8],
+) -> Option<Answer> {
+    let cluster = node.cluster;
+    // Without a certificate it has not come through the gate, unless plain text is allowed.
+    let is_proved =
+        |id| certificate.as_ref().is_none_or(|it| node.trust.may_speak_as(Identity { cluster, node: id }, it));
+    Some(match envelope::decode::<Ask>(header).ok()? {
+        Ask::Enter { entry, node: new } => admission::answer(node, header, entry, new, certificate).await,
+        Ask::Announce { id, .. } | Ask::Rejoin { id, .. } if !is_proved(id) => Answer::NotNow,
+        Ask::Nodes { cluster: of } if of == cluster => {
             let reached = node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id));
-            return envelope::answer(reply, &Answer::Nodes(reached.collect()));
+            Answer::Nodes(reached.collect())
         }
-        Ask::Rejoin { cluster, id, address, incarnation } if *cluster == node.cluster && *id != node.id() => {
-            return envelope::answer(reply, &answer_rejoin(&node, own, *id, address, incarnation));
+        Ask::Rejoin { cluster: of, id, address, incarnation } if of == cluster && id != node.id() => {
+            answer_rejoin(node, own, id, &address, &incarnation)
         }
         // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
-        Ask::Announce { id, .. } if *id == node.id() || node.incarnations.is_connected(*id) => {
-            return envelope::answer(reply, &Answer::NotNow);
-        }
-        Ask::Announce { cluster, id, node: moved } if *cluster == node.cluster => {
-            node.machine.note_address(*id, &moved.cluster);
-            true
-        }
-        _ => false,
-    };
-    let answer = match ask.command(node.cluster) {
-        None => Answer::Refused,
-        // It may be this very node that a leader needs: its address is known now, and need not be decided on yet.
-        Some(_) if is_moved && node.leader_of(GroupId::METADATA).is_none() => Answer::NotNow,
-        // The first node is still creating the cluster.
-        Some(_) if node.state().cluster.is_none() => Answer::NotNow,
-        Some(command) => {
-            let deadline = Instant::now() + JOIN_TIMEOUT;
-            match node.append(GroupId::METADATA, machine::encode_command(&command), deadline).await {
-                Ok(appended) => machine::decode_outcome(&appended.answer).map_or(Answer::NotNow, Answer::of),
-                Err(_) => Answer::NotNow,
+        Ask::Announce { id, .. } if id == node.id() || node.incarnations.is_connected(id) => Answer::NotNow,
+        Ask::Announce { cluster: of, id, node: moved } if of == cluster => {
+            node.machine.note_address(id, &moved.cluster);
+            // It may be this very node that a leader needs: its address is known now, and need not be decided on yet.
+            if node.leader_of(GroupId::METADATA).is_none() || node.state().cluster.is_none() {
+                return Some(Answer::NotNow);
             }
+            let deadline = Instant::now() + admission::DECISION_TIMEOUT;
+            admission::decide(node, &Command::UpdateNode { id, node: moved }, deadline).await
         }
-    };
-    envelope::answer(reply, &answer);
+        Ask::Announce { .. } | Ask::Rejoin { .. } | Ask::Nodes { .. } => Answer::Refused,
+    })
 }
 
 /// Says whether a node that starts may begin an incarnation. `own`: this node's, if it has begun.

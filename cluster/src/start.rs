@@ -2,6 +2,7 @@
 
 use crate::announce;
 use crate::config::{Config, ip_of};
+use crate::encryption;
 use crate::environment::{Environment, Listener, is_exhausted};
 use crate::error::Error;
 use crate::hosting;
@@ -17,6 +18,7 @@ use crate::membership::incarnation::NextIncarnation;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::join::{self, Answer, Ask};
 use crate::membership::machine::Machine;
+use crate::membership::trust::Trust;
 use crate::node::Node;
 use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
@@ -25,10 +27,11 @@ use crate::requests::RequestHandler;
 use crate::space;
 use crate::state_machine::{Host, StateMachine};
 use crate::steward;
-use crate::transport::{self, Limits, Transport};
+use crate::transport::{self, Gate, Limits, Transport};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// How long a restarted node waits for each member that it asks whether they belong together.
@@ -59,6 +62,8 @@ struct Presence {
     address: NodeAddress,
     /// What it knows of the others.
     incarnations: Incarnations,
+    trust: Arc<Trust>,
+    gate: Gate,
 }
 
 impl OwnNode {
@@ -80,16 +85,24 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let listener = listen(&environment, &config).await?;
     let found = directory::look(&environment, &config).await?;
     let address = own_address(&config, &*listener, found.address())?;
-    let own = identify(&environment, &config, found.identity, &address, &listener, &*host).await?;
+    let state = found.metadata.as_ref().map(|stored| stored.state.clone()).unwrap_or_default();
+    let states = watch::Sender::new(Arc::new(state));
+    host.follow_keys(Arc::new(states.subscribe()));
+    if let Some(stored) = &found.metadata {
+        encryption::check_own(&config, &stored.state, stored.node).map_err(Error::Refused)?;
+    }
+    let trust = Arc::new(Trust::new(states.subscribe()));
+    let gate = config.tls.clone().map_or_else(Gate::default, |tls| Gate::new(tls, trust.clone()));
+    let own = identify(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
     // The metadata group says which partitions are here.
-    let machine = Machine::new(&environment, own.node, found.metadata);
+    let machine = Machine::new(&environment, own.node, found.metadata).publishing_to(states);
     let incarnations = Incarnations::read(&environment).await.map_err(disk("reading the file `incarnations`"))?;
     if config.is_restored {
         tracing::warn!("--restored: this directory is taken for the newest; leave the flag out from the next start on");
         incarnations.forget();
     }
     let identity = transport::Identity { cluster: own.cluster, node: own.node };
-    let presence = Presence { identity, address, incarnations };
+    let presence = Presence { identity, address, incarnations, trust, gate };
     let (node, requests) =
         assemble(&environment, &config, host, listener, machine, presence, own.has_taken_part).await?;
     unless_stopped(&node, begin_incarnation(&node, &requests)).await?;
@@ -99,6 +112,9 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     opened?;
     level::check_own(&node).map_err(Error::Refused)?;
     node.spawn("level", level::run(node.clone()));
+    if config.tls.is_some() {
+        node.spawn("encryption", encryption::run(node.clone()));
+    }
     // Groups that are open ack entries, so the others have to hear how far the log goes.
     node.spawn("report", steward::report(node.clone()));
     // This starts before all partitions are open, which may take long: it lets open ones stand for election.
@@ -153,10 +169,12 @@ async fn listen(environment: &Environment, config: &Config) -> Result<Arc<dyn Li
 
 fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddress>) -> Result<NodeAddress, Error> {
     // The address is passed on as it was given: a host name stays right when the IP addresses change.
-    let cluster = if config.cluster_address.ends_with(":0") {
-        listener.local_address().map_err(disk("asking for the address listened on"))?
-    } else {
-        config.cluster_address.clone()
+    let cluster = match &config.advertised_address {
+        Some(advertised) => advertised.clone(),
+        None if config.cluster_address.ends_with(":0") => {
+            listener.local_address().map_err(disk("asking for the address listened on"))?
+        }
+        None => config.cluster_address.clone(),
     };
     let name = last.filter(|_| config.keeps_name).map_or(&config.node_name, |last| &last.name).clone();
     let address = NodeAddress { name, http: config.http_address.clone(), cluster };
@@ -174,14 +192,13 @@ fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddre
 }
 
 /// Refuses to enter a cluster on other machines with a loopback address, at which its members would reach themselves.
-fn check_reachable(config: &Config) -> Result<(), Error> {
+fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
     let is_loopback = |address: &str| ip_of(address).map(|ip| ip.is_loopback());
     let other = config.join.iter().find(|member| is_loopback(member) == Some(false));
-    let Some(other) = other.filter(|_| is_loopback(&config.cluster_address) == Some(true)) else { return Ok(()) };
+    let Some(other) = other.filter(|_| is_loopback(own) == Some(true)) else { return Ok(()) };
     Err(Error::Config(format!(
-        "this node's cluster address {} is reached from this machine alone, and {other}, which it is to join, is not: give it \
-         the address that {other} reaches it at, such as 10.0.0.5:3601",
-        config.cluster_address
+        "this node's cluster address {own} is reached from this machine alone, and {other}, which it is to join, is not: give it \
+         the address that {other} reaches it at, such as 10.0.0.5:3601"
     )))
 }
 
@@ -192,20 +209,28 @@ async fn identify(
     known: Option<Identity>,
     address: &NodeAddress,
     listener: &Arc<dyn Listener>,
+    gate: &Gate,
     host: &dyn Host,
 ) -> Result<OwnNode, Error> {
     let write = |identity| identity::write(environment, identity);
+    let answering = || Answering::start(environment, listener, gate, NewNode::new(config, &address.cluster));
     let entry = match known {
         Some(Identity::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
         Some(known @ (Identity::Entered { cluster, node } | Identity::Member { cluster, node })) => {
-            check_same_cluster(environment, config, cluster, node, address).await?;
+            check_same_cluster(environment, gate, config, cluster, node, address).await?;
             let has_taken_part = matches!(known, Identity::Member { .. });
             return Ok(OwnNode { cluster, node, is_founding: false, has_taken_part });
         }
-        None if config.join.is_empty() => return begin_cluster(environment).await,
+        None if config.join.is_empty() => {
+            // Nobody can know a port that was chosen just now.
+            if let Some(wait) = config.founding_wait.filter(|_| !config.cluster_address.ends_with(":0")) {
+                enter::check_nobody_calls(&answering(), wait, host).await.map_err(Error::Refused)?;
+            }
+            return begin_cluster(environment).await;
+        }
         Some(Identity::Entering { entry }) => entry,
         None => {
-            check_reachable(config)?;
+            check_reachable(config, &address.cluster)?;
             let entry = environment.entropy.next_u128().max(1);
             write(Identity::Entering { entry }).await.map_err(disk("writing the identity"))?;
             entry
@@ -215,7 +240,7 @@ async fn identify(
         let reason = "this data directory was about to enter a cluster: say again which member to join";
         return Err(Error::Config(reason.to_owned()));
     }
-    let answering = Answering::start(environment, listener, NewNode::new(config, &address.cluster));
+    let answering = answering();
     let entrance = enter::enter(environment, config, entry, address, &answering, host).await;
     // From now on this node must not say that it is new.
     drop(answering);
@@ -239,6 +264,7 @@ async fn begin_cluster(environment: &Environment) -> Result<OwnNode, Error> {
 /// Members that do not answer are ignored.
 async fn check_same_cluster(
     environment: &Environment,
+    gate: &Gate,
     config: &Config,
     own: ClusterId,
     id: NodeId,
@@ -246,7 +272,7 @@ async fn check_same_cluster(
 ) -> Result<(), Error> {
     for address in config.join.iter().filter(|address| **address != node.cluster) {
         let announce = Ask::Announce { cluster: own, id, node: node.clone() };
-        match join::ask(environment, address, &announce, SAME_CLUSTER_TIMEOUT).await {
+        match join::ask(environment, gate, address, &announce, SAME_CLUSTER_TIMEOUT).await {
             // It belongs to no cluster yet.
             Ok((_, Answer::New(_))) => {}
             Ok((other, _)) if other.cluster != own => {
@@ -256,14 +282,7 @@ async fn check_same_cluster(
                 return Err(Error::Left { cluster: own, node: id });
             }
             Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
-            Ok((
-                _,
-                Answer::NotNow
-                | Answer::MayRejoin { .. }
-                | Answer::MayNotRejoin(_)
-                | Answer::Nodes(_)
-                | Answer::TooOld(_),
-            )) => {}
+            Ok(_) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
     }
@@ -280,7 +299,7 @@ async fn assemble(
     presence: Presence,
     has_taken_part: bool,
 ) -> Result<(Arc<Node>, Arc<RequestHandler>), Error> {
-    let Presence { identity, address, incarnations } = presence;
+    let Presence { identity, address, incarnations, trust, gate } = presence;
     let log = crate::log::Log::open(environment, config.log.clone()).await?;
     let machine = Arc::new(machine);
     let metadata = log.group(GroupId::METADATA);
@@ -298,7 +317,7 @@ async fn assemble(
     let requests = Arc::new(RequestHandler::new(log.clone(), incarnations.clone()));
     requests.set_machine(&machine);
     let transport =
-        Transport::start(environment, identity, listener, requests.clone(), requests.clone(), Limits::default());
+        Transport::start(environment, identity, listener, gate, requests.clone(), requests.clone(), Limits::default());
     let context = GroupContext {
         environment: environment.clone(),
         config: config.clone(),
@@ -307,7 +326,7 @@ async fn assemble(
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
     };
-    let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, incarnations));
+    let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, incarnations, trust));
     requests.set_node(&node);
     Ok((node, requests))
 }

@@ -162,7 +162,19 @@ pub trait Host: Send + Sync + 'static {
     /// Called with what the start of the node waits for, in words that continue "the node is starting: ".
     fn starting(&self, _what: &str) {}
 
+    /// Called once, as soon as the data directory is read.
+    fn follow_keys(&self, _keys: std::sync::Arc<dyn KeySource>) {}
+
     /// Answers a request that another node (or this one) addressed to a partition's replica here, see
     /// [`crate::Cluster::call`]. Errors travel inside the answer's bytes.
     async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes;
+}
+
+/// The product's keys in this node's copy of the metadata.
+pub trait KeySource: Send + Sync + 'static {
+    /// How often they have changed. Cheap enough for every request.
+    fn revision(&self) -> u64;
+
+    /// The revision and its bytes; at first 0 and empty.
+    fn keys(&self) -> (u64, Bytes);
 }

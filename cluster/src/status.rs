@@ -109,11 +109,23 @@ impl LedReport {
     }
 }
 
+/// How far a node is with what protects the cluster. It follows the node's [`Report`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The revision of the keys on its disk.
+    pub keys_revision: u64,
+    /// How many nodes it knows to have entered.
+    pub nodes: u64,
+    /// Whether it can speak TLS to other nodes.
+    pub has_certificate: bool,
+}
+
 /// The newest report of each node.
 #[derive(Debug, Default)]
 pub struct Reports {
     newest: Mutex<BTreeMap<NodeId, (Instant, Report)>>,
     builds: Mutex<BTreeMap<NodeId, Build>>,
+    progress: Mutex<BTreeMap<NodeId, (Instant, Progress)>>,
 }
 
 impl Reports {
@@ -130,6 +142,17 @@ impl Reports {
     /// What a node last said of its program.
     pub fn build(&self, node: NodeId) -> Option<Build> {
         lock(&self.builds).get(&node).cloned()
+    }
+
+    /// Remembers how far a node says it is.
+    pub fn note_progress(&self, from: NodeId, progress: Progress) {
+        lock(&self.progress).insert(from, (Instant::now(), progress));
+    }
+
+    /// How far each node last said it was, not longer ago than `age_max`.
+    pub fn progress(&self, age_max: Duration) -> BTreeMap<NodeId, Progress> {
+        let all = lock(&self.progress);
+        all.iter().filter(|(_, (at, _))| at.elapsed() <= age_max).map(|(node, (_, said))| (*node, *said)).collect()
     }
 
     /// What was last reported by each node, not older than `age_max`.

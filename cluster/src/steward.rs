@@ -19,7 +19,7 @@ use crate::membership::state::{self, State};
 use crate::message;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::status::Report;
+use crate::status::{Progress, Report};
 use crate::transport::{CallError, Lane, Reply, Request, Response};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -86,15 +86,21 @@ pub async fn report(node: Arc<Node>) {
     }
 }
 
-/// This node's report, how far its log is durable, where it listens for other nodes, and its build.
+/// This node's report, how far its log is durable, where it listens for other nodes, its build and its progress.
 fn encode_report(node: &Node) -> Bytes {
-    envelope::encode(&(node.report(), node.context.log.synced(), &node.address.cluster, &node.config().build))
+    let (log, build) = (node.context.log.synced(), &node.config().build);
+    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress()))
 }
 
-/// Decodes what [`encode_report`] has encoded. Older builds send and read only the [`Report`].
-pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build)> {
-    envelope::decode(header)
-        .or_else(|_| envelope::decode(header).map(|report| (report, 0, String::new(), Build::default())))
+/// Decodes what [`encode_report`] has encoded. Older builds send and read only its first parts.
+pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build, Option<Progress>)> {
+    if let Ok((report, log, address, build, progress)) = envelope::decode(header) {
+        return Ok((report, log, address, build, Some(progress)));
+    }
+    if let Ok((report, log, address, build)) = envelope::decode(header) {
+        return Ok((report, log, address, build, None));
+    }
+    envelope::decode(header).map(|report| (report, 0, String::new(), Build::default(), None))
 }
 
 /// Sends the report to every other node. This also keeps the connections open.
@@ -430,8 +436,11 @@ mod tests {
         let report = report(true, &[4]);
         let build = Build { version: "9.0.0".to_owned(), feature_level: 9 };
         let (old, new) = (envelope::encode(&report), envelope::encode(&(&report, 7u64, "a:1", &build)));
-        assert_eq!(decode_report(&old).unwrap(), (report.clone(), 0, String::new(), Build::default()));
-        assert_eq!(decode_report(&new).unwrap(), (report.clone(), 7, "a:1".to_owned(), build));
+        assert_eq!(decode_report(&old).unwrap(), (report.clone(), 0, String::new(), Build::default(), None));
+        assert_eq!(decode_report(&new).unwrap(), (report.clone(), 7, "a:1".to_owned(), build.clone(), None));
+        let progress = Progress { keys_revision: 5, nodes: 3, has_certificate: true };
+        let newest = envelope::encode(&(&report, 7u64, "a:1", &build, progress));
+        assert_eq!(decode_report(&newest).unwrap().4, Some(progress));
         assert_eq!(envelope::decode::<Report>(&new).unwrap(), report);
     }
 

@@ -4,6 +4,7 @@ use crate::answer::{Hour, Summary, hour_text};
 use crate::node_start::HTTP_PORT;
 use crate::trace;
 use bytes::Bytes;
+use cluster::Secret;
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use hyper_util::rt::TokioIo;
@@ -31,6 +32,7 @@ const MONTH: &str = "from=2026-11-01&to=2026-12-01";
 #[derive(Clone)]
 pub struct Client {
     name: String,
+    key: Option<Secret>,
     /// Nodes whose disk had a fault at any time: these may answer that they cannot read it.
     faulty_disks: Rc<RefCell<BTreeSet<String>>>,
 }
@@ -58,7 +60,12 @@ pub enum NoAnswer {
 impl Client {
     /// Creates a client. `faulty_disks`: nodes that may answer that their disk cannot be read.
     pub fn new(name: &str, faulty_disks: &Rc<RefCell<BTreeSet<String>>>) -> Client {
-        Client { name: name.to_owned(), faulty_disks: Rc::clone(faulty_disks) }
+        Client { name: name.to_owned(), key: None, faulty_disks: Rc::clone(faulty_disks) }
+    }
+
+    /// The same client with a key.
+    pub fn with_key(&self, key: &Secret) -> Client {
+        Client { key: Some(key.clone()), ..self.clone() }
     }
 
     /// Its name.
@@ -196,6 +203,9 @@ impl Client {
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
         let mut request = Request::builder().method(method).uri(path).header("host", host);
+        if let Some(key) = &self.key {
+            request = request.header("authorization", format!("Bearer {}", key.reveal()));
+        }
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

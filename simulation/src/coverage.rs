@@ -148,6 +148,21 @@ pub const SITUATIONS: &[Situation] = &[
         "removed data is gone from the store and the log",
         "",
     ),
+    // Only the scenarios of `scenarios/security.rs` reach these four.
+    optional(reported("key_removed", "a key is removed while it is in use, and all nodes confirm it")),
+    optional(reported("over_quota", "a request is refused because its key has sent too much")),
+    optional(logged(
+        "plain_text_ended",
+        "all nodes have certificates, and refuse plain text from then on",
+        "all nodes have certificates: plain text between them is refused from now on",
+        "",
+    )),
+    optional(logged(
+        "certificate_replaced",
+        "a node takes a new certificate while it runs",
+        "new certificates are in use",
+        "",
+    )),
     reported("own_write_read", "a read with the token of an ack is answered"),
     reported("hour_crossed", "an hour ends during the run"),
     reported("late_event", "an event arrives after its hour was sealed"),

@@ -1,8 +1,11 @@
 //! How the simulator starts a node: the contract between it and the product.
 
+use cluster::Secret;
 use cluster::environment::Environment;
+use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Port that the nodes' HTTP servers listen on.
@@ -10,6 +13,9 @@ pub const HTTP_PORT: u16 = 3600;
 
 /// Port that nodes listen on for each other.
 pub const CLUSTER_PORT: u16 = 3601;
+
+/// The admin key of all nodes and clients, in a run with keys.
+pub const ADMIN_KEY: &str = "hm_simulated-admin";
 
 /// What a node is started with.
 pub struct NodeStart {
@@ -37,6 +43,10 @@ pub struct NodeStart {
     pub replace_after: Duration,
     /// How long it waits to hear from all other nodes when it starts again.
     pub wait_for_all: Duration,
+    /// Its files for other nodes, if it has any. They may change while it runs.
+    pub certificates: Arc<Mutex<Option<Pem>>>,
+    /// A key that it accepts for everything.
+    pub admin_key: Option<Secret>,
     /// Completes when the node is to shut down.
     pub shutdown: LocalBoxFuture<'static, ()>,
 }

@@ -16,7 +16,7 @@ pub struct ClusterAnswer {
     #[schema(required, example = 1)]
     pub node_id: u64,
     /// What all nodes understand. Rises by itself when the last older node is updated or removed, and never goes down.
-    #[schema(required, nullable = false, example = 2)]
+    #[schema(required, nullable = false, example = 3)]
     pub feature_level: Option<u16>,
     /// All nodes that have not left, by id.
     pub nodes: Vec<NodeAnswer>,
@@ -30,6 +30,23 @@ pub struct ClusterAnswer {
     #[serde(default)]
     #[schema(required, example = 73400320)]
     pub disk_used_bytes: Option<u64>,
+    /// What protects the answering node.
+    #[serde(default)]
+    #[schema(required)]
+    pub security: SecurityAnswer,
+}
+
+/// What protects a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SecurityAnswer {
+    /// Whether a request needs a key.
+    pub needs_key: bool,
+    /// Whether its HTTP port speaks TLS.
+    pub https: bool,
+    /// Whether all nodes talk to each other by TLS only.
+    pub nodes_encrypted: bool,
+    /// Its ports that are open to anybody on a network, each in a sentence.
+    pub warnings: Vec<String>,
 }
 
 /// Settings that all nodes of a cluster share.
@@ -77,7 +94,7 @@ pub struct NodeAnswer {
     #[schema(required, example = "0.2.0")]
     pub version: Option<String>,
     /// The highest feature level that it understands; null likewise.
-    #[schema(required, example = 2)]
+    #[schema(required, example = 3)]
     pub feature_level: Option<u16>,
 }
 

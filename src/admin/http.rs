@@ -141,6 +141,7 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterAnswer> {
         partitions: partitions.collect(),
         settings: admin.source.settings(),
         disk_used_bytes: admin.source.disk_used_bytes().await,
+        security: admin.source.security(),
     })
 }
 
@@ -288,6 +289,10 @@ mod tests {
             Some(8192)
         }
 
+        fn security(&self) -> crate::admin::SecurityAnswer {
+            crate::admin::SecurityAnswer::default()
+        }
+
         fn ready(&self) -> Result<(), String> {
             self.unready.map_or(Ok(()), |reason| Err(reason.to_owned()))
         }
@@ -361,7 +366,8 @@ mod tests {
                 }],
                 "partitions": [partition(0, Some(1), Some(7), Some(12)), partition(1, None, None, None)],
                 "settings": {"relative_accuracy": 0.01, "lateness_ms": 5, "partitions": 2, "replication_factor": 3},
-                "disk_used_bytes": 8192
+                "disk_used_bytes": 8192,
+                "security": {"needs_key": false, "https": false, "nodes_encrypted": false, "warnings": []}
             })
         );
     }

@@ -14,7 +14,7 @@ mod source;
 
 pub use answers::{
     ClusterAnswer, Digest, DigestAnswer, NodeAnswer, NodeChange, PartitionAnswer, QuarantineAnswer, QuarantinedEntry,
-    SettingsAnswer, Standing,
+    SecurityAnswer, SettingsAnswer, Standing,
 };
 pub use eraser::{CommandError, Eraser, Outcome};
 pub use erasures::{AppRange, EraseAnswer, EraseRequest, RANGES_MAX, Settings, SettingsChange};

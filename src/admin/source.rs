@@ -1,6 +1,6 @@
 //! What this module needs from the rest of the node.
 
-use super::answers::{Digest, QuarantinedEntry, SettingsAnswer};
+use super::answers::{Digest, QuarantinedEntry, SecurityAnswer, SettingsAnswer};
 use crate::metrics::Figures;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -14,6 +14,9 @@ pub trait Source: Send + Sync + 'static {
 
     /// Settings that all nodes of the cluster share.
     fn settings(&self) -> SettingsAnswer;
+
+    /// What protects this node.
+    fn security(&self) -> SecurityAnswer;
 
     /// Disk space of this node, in bytes, if it can be determined.
     async fn disk_used_bytes(&self) -> Option<u64>;

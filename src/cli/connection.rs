@@ -2,8 +2,10 @@
 
 use super::failure::{Exit, Failure};
 use super::process::{quoted, tell, unless_empty};
-use hourmark::client::{Client, Trust, without_secret};
+use cluster::Secret;
+use hourmark::client::{Client, Credentials, without_secret};
 use hourmark::domain::parse_duration;
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -26,6 +28,20 @@ pub struct Connection {
     /// For https: a file with the certificate of the CA that has signed the server's [default: the system's CAs]
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CA"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
     ca: Option<PathBuf>,
+    /// The key for a cluster that has keys. Other users of this machine can see flags, but not the variable
+    #[arg(long, value_name = "SECRET", env = unless_empty("HOURMARK_KEY"), hide_env_values = true, value_parser = secret)]
+    key: Option<Secret>,
+    /// For a server that asks for one: a file with this client's certificate
+    #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CERT"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
+    cert: Option<PathBuf>,
+    /// A file with the private key of --cert [default: that file with .key at its end, or else that file itself]
+    #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CERT_KEY"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
+    cert_key: Option<PathBuf>,
+}
+
+/// It refuses nothing, because clap would print the value.
+fn secret(text: &str) -> Result<Secret, Infallible> {
+    Ok(Secret::new(text.trim()))
 }
 
 impl Connection {
@@ -39,17 +55,40 @@ impl Connection {
         let usual = std::env::var("HOURMARK_SERVER").unwrap_or_else(|_| DEFAULT_SERVER.to_owned());
         let shown: Vec<_> = self.servers.iter().map(|server| without_secret(server)).collect();
         let servers = (self.servers.join(",") != usual).then(|| format!(" --server {}", quoted(&shown.join(","))));
-        let ca = self.ca.as_ref().map(|ca| format!(" --ca {}", quoted(&ca.to_string_lossy())));
-        servers.into_iter().chain(ca).collect()
+        let files = [("ca", &self.ca), ("cert", &self.cert), ("cert-key", &self.cert_key)].into_iter();
+        let files =
+            files.filter_map(|(flag, file)| Some(format!(" --{flag} {}", quoted(&file.as_ref()?.to_string_lossy()))));
+        servers.into_iter().chain(files).collect()
+    }
+
+    /// Reads the files that the flags name.
+    pub fn credentials(&self) -> Result<Credentials, Failure> {
+        let mut credentials = Credentials::default();
+        let usage =
+            |flag: &str, file: &PathBuf, why| Failure::new(Exit::Usage, format!("{flag} {}: {why}", file.display()));
+        if let Some(ca) = &self.ca {
+            credentials.trust(ca).map_err(|why| usage("--ca", ca, why))?;
+        }
+        if let Some(cert) = &self.cert {
+            let beside = || Some(cert.with_extension("key")).filter(|beside| beside.exists());
+            let key = self.cert_key.clone().or_else(beside).unwrap_or_else(|| cert.clone());
+            credentials.show(cert, &key).map_err(|why| usage("--cert", cert, why))?;
+        }
+        let is_plain =
+            |key: &Secret| !key.reveal().is_empty() && key.reveal().bytes().all(|byte| byte.is_ascii_graphic());
+        if !self.key.as_ref().is_none_or(is_plain) {
+            return Err(Failure::new(
+                Exit::Usage,
+                "--key or HOURMARK_KEY is empty, or has blanks or other characters that no key has",
+            ));
+        }
+        credentials.key.clone_from(&self.key);
+        Ok(credentials)
     }
 
     /// Creates a client of these servers. It prints a line to stderr when an answer takes long.
     pub fn client(&self) -> Result<Client, Failure> {
-        let read = |ca: &PathBuf| {
-            Trust::read(ca).map_err(|why| Failure::new(Exit::Usage, format!("--ca {}: {why}", ca.display())))
-        };
-        let trust = self.ca.as_ref().map(read).transpose()?.unwrap_or_default();
-        Ok(Client::trusting(&self.servers, &trust)?.notifying(|line| tell(line)))
+        Ok(Client::with(&self.servers, &self.credentials()?)?.notifying(|line| tell(line)))
     }
 }
 

@@ -2,8 +2,10 @@
 //!
 //! Data goes to stdout, everything else to stderr. [`failure::Exit`] lists the exit codes.
 
+mod audit;
 mod bench;
 mod body_format;
+mod certs;
 mod cluster_view;
 mod completions;
 mod confirm;
@@ -11,6 +13,8 @@ mod connection;
 mod dev;
 mod erase;
 mod failure;
+mod join_token;
+mod key;
 mod man;
 mod nodes;
 mod output;
@@ -27,6 +31,7 @@ mod status;
 mod verify;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use hourmark::access::KEY_PREFIX;
 use runtime::{block_on, block_on_runtime};
 use std::process::ExitCode;
 use tokio::runtime::Builder;
@@ -65,15 +70,33 @@ enum Command {
     Verify(verify::Arguments),
     Drain(nodes::DrainArguments),
     Remove(nodes::RemoveArguments),
+    Key(key::Arguments),
+    Certs(certs::Arguments),
+    JoinToken(join_token::Arguments),
+    Audit(audit::Arguments),
     Bench(Box<bench::Arguments>),
     Simulate(simulate::Arguments),
     Completions(completions::Arguments),
     Man(man::Arguments),
 }
 
+/// clap repeats an argument that it does not expect, which may be a key.
+fn parse() -> Arguments {
+    Arguments::try_parse().unwrap_or_else(|error| {
+        let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+        let message = error.to_string();
+        match words.find(|word| word.starts_with(KEY_PREFIX) && message.contains(word)) {
+            Some(secret) => {
+                clap::Error::raw(error.kind(), message.replace(&secret, "***").trim_start_matches("error: ")).exit()
+            }
+            None => error.exit(),
+        }
+    })
+}
+
 /// Runs the command that the process's arguments name.
 pub fn run() -> ExitCode {
-    let outcome = match Arguments::parse().command {
+    let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => block_on(dev::run(&arguments)),
         Command::Send(arguments) => block_on(send::run(&arguments)),
@@ -86,6 +109,10 @@ pub fn run() -> ExitCode {
         Command::Verify(arguments) => block_on(verify::run(&arguments)),
         Command::Drain(arguments) => block_on(nodes::drain(&arguments)),
         Command::Remove(arguments) => block_on(nodes::remove(&arguments)),
+        Command::Key(arguments) => block_on(key::run(&arguments)),
+        Command::Certs(arguments) => certs::run(&arguments),
+        Command::JoinToken(arguments) => block_on(join_token::run(&arguments)),
+        Command::Audit(arguments) => block_on(audit::run(&arguments)),
         Command::Simulate(arguments) => simulate::run(&arguments),
         Command::Completions(arguments) => completions::run(&arguments, &mut Arguments::command()),
         Command::Man(arguments) => man::run(&arguments, Arguments::command()),

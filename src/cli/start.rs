@@ -9,6 +9,7 @@ use hourmark::config::{Config, Flags, SETTINGS, Setting};
 use hourmark::rollup::Engine;
 use hourmark::{node, telemetry};
 use std::path::PathBuf;
+use std::sync::Arc;
 use tokio::io::AsyncReadExt as _;
 
 /// Run a node
@@ -85,13 +86,15 @@ fn flag(setting: &'static Setting) -> Arg {
         setting.limit().replace('`', ""),
         setting.variable()
     );
-    Arg::new(setting.name)
+    let argument = Arg::new(setting.name);
+    let argument = if setting.is_switch() { argument.num_args(0..=1).default_missing_value("true") } else { argument };
+    argument
         .long(setting.name.replace('_', "-"))
         .value_name(setting.placeholder())
         .help(help)
         .long_help(long_help)
         .hide_short_help(!setting.is_basic)
-        .allow_hyphen_values(setting.is_quantity())
+        .allow_hyphen_values(setting.is_quantity() || setting.is_secret())
         .action(if setting.is_list() { ArgAction::Append } else { ArgAction::Set })
 }
 
@@ -151,7 +154,8 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     };
     let engine =
         Engine::Sled { data_directory: config.data_dir.clone().into(), cache_bytes: config.store_cache_bytes() };
-    let mut node = std::pin::pin!(node::run(config, environment, engine, shutdown, announce));
+    let read_file = Arc::new(|path: &str| std::fs::read(path));
+    let mut node = std::pin::pin!(node::run(config, environment, engine, read_file, shutdown, announce));
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),
         () = signals.next() => "told to by a signal",

@@ -40,7 +40,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::ask(&client, arguments.timeout).await?;
     let format = arguments.output.format();
-    let own_views = own_views(&view).await;
+    let own_views = own_views(&client, &view).await;
     let status = Status::new(&view, &own_views);
     output::print(&match format {
         Format::Table => status.to_text(),
@@ -61,9 +61,9 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 
 /// What each node reports about itself, by node id. Answers that name another node are left out: a loopback address or
 /// 0.0.0.0 may lead to one. Nodes of older versions do not tell their id.
-async fn own_views(view: &ClusterView) -> BTreeMap<u64, ClusterView> {
+async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, ClusterView> {
     let views = view.nodes.iter().filter(|node| node.alive).map(|node| async move {
-        let client = Client::new(std::slice::from_ref(&node.http_addr)).ok()?;
+        let client = client.of_node(&node.http_addr, &view.security).ok()?;
         let own = cluster_view::ask(&client, NODE_TIMEOUT).await.ok()?;
         [node.id, 0].contains(&own.node_id).then_some((node.id, own))
     });
@@ -77,6 +77,9 @@ struct Status {
     feature_level: Option<u16>,
     nodes: Vec<NodeStatus>,
     partitions: Vec<PartitionStatus>,
+    needs_key: bool,
+    nodes_encrypted: bool,
+    warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -121,7 +124,15 @@ impl Status {
             version: node.version.clone(),
             feature_level: node.feature_level,
         };
+        let views = [(view.node_id, view)].into_iter().chain(own_views.iter().map(|(id, own)| (*id, own)));
+        let warnings = views
+            .collect::<BTreeMap<_, _>>()
+            .into_iter()
+            .flat_map(|(id, own)| own.security.warnings.iter().map(move |warning| format!("node {id}: {warning}")));
         Status {
+            needs_key: view.security.needs_key,
+            nodes_encrypted: view.security.nodes_encrypted,
+            warnings: warnings.collect(),
             cluster_id: view.cluster_id.clone(),
             feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
@@ -133,8 +144,13 @@ impl Status {
         let alive = self.nodes.iter().filter(|node| node.alive).count();
         let led = self.partitions.iter().filter(|partition| partition.leader.is_some()).count();
         let level = self.feature_level.map_or(String::new(), |level| format!(", feature level {level}"));
+        let protections =
+            [(self.needs_key, "\nrequests need a key"), (self.nodes_encrypted, "\nnodes talk by TLS only")];
+        let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
+        let notes: String =
+            protections.chain(self.warnings.iter().map(|warning| format!("\nwarning: {warning}"))).collect();
         format!(
-            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}\n\n{}\n{}",
+            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}{notes}\n\n{}\n{}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),

@@ -75,7 +75,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let give_up = Instant::now() + arguments.timeout;
     loop {
         let view = cluster_view::ask(&client, time_left(give_up)).await?;
-        let (replicas, not_compared) = ask_all(&view, give_up).await?;
+        let (replicas, not_compared) = ask_all(&client, &view, give_up).await?;
         let comparison = Comparison { not_compared, ..compare(replicas) };
         if comparison.verdict == Verdict::Moving && Instant::now() + POLL_INTERVAL < give_up {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -91,14 +91,22 @@ fn time_left(give_up: Instant) -> Duration {
 
 /// Digests of all nodes' replicas, and the names of nodes that did not answer. Leaves out what a node still has of
 /// partitions that moved away.
-async fn ask_all(view: &ClusterView, give_up: Instant) -> Result<(Vec<Replica>, Vec<String>), Failure> {
+async fn ask_all(
+    client: &Client,
+    view: &ClusterView,
+    give_up: Instant,
+) -> Result<(Vec<Replica>, Vec<String>), Failure> {
     let holders = view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)));
-    let answers = holders.map(|node| async move { (node, ask_node(node, give_up).await) });
+    let answers = holders.map(|node| async move { (node, ask_node(client, view, node, give_up).await) });
     let (mut replicas, mut silent) = (Vec::new(), Vec::new());
     for (node, answer) in join_all(answers).await {
         let answer = match answer {
             Ok(answer) => answer,
-            Err(Error::Unavailable { .. } | Error::Unreachable { .. }) => {
+            Err(error @ (Error::Unavailable { .. } | Error::Unreachable { .. })) => {
+                // Waiting does not help with these, so the user has to know why.
+                if matches!(error, Error::Unreachable { .. }) {
+                    tell(format_args!("{}: {error}", node.name));
+                }
                 silent.push(node.name.clone());
                 continue;
             }
@@ -116,8 +124,13 @@ async fn ask_all(view: &ClusterView, give_up: Instant) -> Result<(Vec<Replica>, 
 }
 
 /// Asks one node. Takes at most half of the time that is left, so that a silent node does not prevent another round.
-async fn ask_node(node: &NodeView, give_up: Instant) -> Result<DigestAnswer, Error> {
-    let client = Client::new(std::slice::from_ref(&node.http_addr))?;
+async fn ask_node(
+    client: &Client,
+    view: &ClusterView,
+    node: &NodeView,
+    give_up: Instant,
+) -> Result<DigestAnswer, Error> {
+    let client = client.of_node(&node.http_addr, &view.security)?;
     let timeout = if node.alive { (time_left(give_up) / 2).max(POLL_INTERVAL) } else { POLL_INTERVAL };
     client.ask("/v1/digest", timeout).await
 }
@@ -203,6 +216,7 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
             tell("all replicas are identical, and every event is accounted for");
             return Ok(());
         }
+        Verdict::Identical if comparison.replicas.is_empty() => "nothing was compared",
         Verdict::Identical => "the other replicas are identical, and every event is accounted for",
         Verdict::Unbalanced => {
             "a replica's log holds other events than the counted, duplicate, quarantined and pending ones"

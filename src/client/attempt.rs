@@ -89,7 +89,7 @@ pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Faile
 
 /// An attempt that has no whole answer.
 fn broken(error: &reqwest::Error) -> Failed {
-    let (why, cause) = match tls::explain(error).filter(|_| error.is_connect()) {
+    let (why, cause) = match tls::explain(error).filter(|_| error.is_connect() || tls::is_alert(error)) {
         Some(why) => (why, Cause::Lasting),
         None if error.is_timeout() => {
             ("no answer in time".into(), Cause::Timeout { was_connected: !error.is_connect() })

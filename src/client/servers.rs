@@ -1,7 +1,9 @@
 //! Chooses the next server, and skips failed ones for a while.
 
 use super::error::Error;
+use cluster::Secret;
 use cluster::environment::{Backoff, lock};
+use percent_encoding::percent_decode_str;
 use std::fmt;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -59,6 +61,15 @@ impl Servers {
         self.0.iter().any(|server| server.url.starts_with("https:"))
     }
 
+    /// The first password in any of their URLs.
+    pub fn password(&self) -> Option<Secret> {
+        self.0.iter().find_map(|server| {
+            let url = reqwest::Url::parse(&server.url).ok()?;
+            let password = url.password().or(Some(url.username()).filter(|user| !user.is_empty()))?;
+            Some(Secret::new(percent_decode_str(password).decode_utf8_lossy()))
+        })
+    }
+
     /// The URL to which a path is appended.
     pub fn url(&self, server: usize) -> &str {
         &self.0[server].url
@@ -113,11 +124,15 @@ fn invalid(address: &str, why: String, all: &[String]) -> Error {
     }
 }
 
-/// An address with stars for its user and password, if it has them. It need not be a valid one.
+/// An address with stars for its user, password and query, if it has them. It need not be a valid one.
 pub fn without_secret(address: &str) -> String {
-    let Some((before, after)) = address.rsplit_once('@') else { return address.to_owned() };
-    let scheme = before.split_once("://").map_or(String::new(), |(scheme, _)| format!("{scheme}://"));
-    format!("{scheme}***@{after}")
+    let (login, rest) = match address.rsplit_once('@') {
+        Some((before, after)) => {
+            (before.split_once("://").map_or("***@".to_owned(), |(scheme, _)| format!("{scheme}://***@")), after)
+        }
+        None => (String::new(), address),
+    };
+    rest.split_once(['?', '#']).map_or(format!("{login}{rest}"), |(place, _)| format!("{login}{place}?***"))
 }
 
 /// Completes an address to a URL.

@@ -4,4 +4,4 @@
 pub const LEVEL_COMMANDS: u16 = 2;
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_COMMANDS;
+pub const FEATURE_LEVEL: u16 = cluster::PROTECTION_LEVEL;

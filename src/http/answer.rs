@@ -5,6 +5,7 @@ use super::compression::{self, Encoding};
 use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
+use super::gate::Peer;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
@@ -23,6 +24,7 @@ use tokio::time::timeout;
 /// Answers one request, then reads and discards the rest of its body.
 pub fn answer(
     context: &Arc<Context>,
+    peer: &Peer,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<Body>, Infallible>> + Send + use<> {
     let (head, body) = request.into_parts();
@@ -35,7 +37,7 @@ pub fn answer(
         Some(response) => Ok(ready(response).boxed()),
         None => {
             let request = Request::from_parts(head, body.clone().map_or_else(Body::empty, Body::new));
-            catch_unwind(AssertUnwindSafe(|| read_lock(&context.routes).answer(request)))
+            catch_unwind(AssertUnwindSafe(|| context.gate.pass(request, peer, &read_lock(&context.routes))))
         }
     };
     let context = context.clone();
@@ -110,7 +112,7 @@ mod tests {
 
     #[test]
     fn what_an_open_connection_holds_fits_the_allocators_cache() {
-        fn bytes<F>(_: impl FnOnce(&Arc<Context>, Request<Incoming>) -> F) -> usize {
+        fn bytes<F>(_: impl FnOnce(&Arc<Context>, &Peer, Request<Incoming>) -> F) -> usize {
             size_of::<F>()
         }
         // The per-thread cache of glibc's malloc.

@@ -1,6 +1,7 @@
 //! What all connections of a server share.
 
 use super::date::Dates;
+use super::gate::Gate;
 use super::limits::Limits;
 use super::origins::Origins;
 use super::routes::Routes;
@@ -15,6 +16,7 @@ pub struct Context {
     pub environment: Environment,
     pub limits: Limits,
     pub origins: Origins,
+    pub gate: Arc<dyn Gate>,
     pub connections: Arc<Semaphore>,
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,

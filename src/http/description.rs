@@ -3,6 +3,7 @@
 use super::error::{PROBLEM_MEDIA_TYPE, Problem};
 use utoipa::openapi::path::{Operation, Parameter};
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{ContentBuilder, Header, HeaderBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
 /// Bytes that are no text.
@@ -31,8 +32,14 @@ pub fn operations(api: &mut OpenApi) -> impl Iterator<Item = &mut Operation> {
     items.flat_map(|item| [&mut item.get, &mut item.post, &mut item.put, &mut item.delete]).flatten()
 }
 
-/// Adds the refusals that every operation may answer with and their `Retry-After` header, and gives each parameter one type.
+/// Adds the refusals that every operation may answer with and their `Retry-After` header, says how keys are sent, and gives each
+/// parameter one type.
 pub fn complete(api: &mut OpenApi) {
+    api.components
+        .get_or_insert_default()
+        .add_security_scheme("key", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+    // The empty requirement is that of an open cluster.
+    api.security = Some(vec![SecurityRequirement::default(), SecurityRequirement::new("key", Vec::<String>::new())]);
     let retry_after = header(Type::Integer, "Seconds after which to come back");
     for operation in operations(api) {
         for parameter in operation.parameters.iter_mut().flatten() {
@@ -58,7 +65,8 @@ fn forbid_null(kind: &mut SchemaType) {
 
 fn any_refusal() -> Response {
     let description = "Any request may meet `503` (`not_ready`: the node is starting, or `unavailable`: it serves as many \
-                       connections as it can; with `Retry-After`), `403` (`foreign_origin`), `408` \
+                       connections as it can; with `Retry-After`), `400` (`tls_required`), `401` (`key_required`, \
+                       `unknown_key`, `key_expired`), `403` (`not_allowed`, `app_not_allowed`, `foreign_origin`), `408` \
                        (`request_timeout`), `411` (`length_required`) or `500` (`internal`)";
     let schema = Ref::from_schema_name(<Problem as utoipa::ToSchema>::name());
     let content = ContentBuilder::new().schema(Some(schema)).build();

@@ -4,6 +4,7 @@
 
 use super::answer::{answer, busy};
 use super::context::Context;
+use super::gate::Peer;
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::Bytes;
@@ -55,6 +56,7 @@ impl AsRef<[u8]> for Unsent {
 /// Serves `stream`, of which `read` was read already, until it closes, fails, is idle or old, or the server stops.
 pub async fn serve(
     context: &Arc<Context>,
+    peer: &Arc<Peer>,
     read: Bytes,
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> hyper::Result<()> {
@@ -63,7 +65,7 @@ pub async fn serve(
     let (limits, requested, open) = (&context.limits, Notify::new(), watch::Sender::new(()));
     let service = service_fn(|request| {
         requested.notify_one();
-        counted(Arc::clone(context), request, open.subscribe())
+        counted(Arc::clone(context), Arc::clone(peer), request, open.subscribe())
     });
     let connection = http2::Builder::new(Executor(context.environment.tasks.clone()))
         .timer(TokioTimer::new())
@@ -100,11 +102,12 @@ pub async fn serve(
 /// Answers a request if the server has room for it. `open` is dropped when the answer is sent.
 async fn counted(
     context: Arc<Context>,
+    peer: Arc<Peer>,
     request: Request<Incoming>,
     open: watch::Receiver<()>,
 ) -> Result<Response<Body>, Infallible> {
     let Ok(permit) = Arc::clone(&context.connections).try_acquire_owned() else { return Ok(busy(&context)) };
-    let (head, body) = answer(&context, request).await?.into_parts();
+    let (head, body) = answer(&context, &peer, request).await?.into_parts();
     let body = axum::body::to_bytes(body, usize::MAX).await.expect("answers are in memory");
     Ok(Response::from_parts(head, Bytes::from_owner(Unsent { body, _permit: permit, _open: open }).into()))
 }

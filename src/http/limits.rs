@@ -18,6 +18,8 @@ pub struct Limits {
     /// How long a connection may stay without a complete request header, between requests and while one is sent. 75 s is above the
     /// minute for which proxies and clients keep idle connections.
     pub header_timeout: Duration,
+    /// With TLS, how long a client may take for its first byte and the handshake.
+    pub handshake_timeout: Duration,
     /// How long a request may take from its header to its answer, reading of the body included. 120 s lets 16 MiB come in
     /// at 1.1 Mbit/s.
     pub request_timeout: Duration,
@@ -49,6 +51,7 @@ impl Default for Limits {
             refusals_max: 64,
             header_bytes_max: 16 * 1024,
             header_timeout: Duration::from_secs(75),
+            handshake_timeout: Duration::from_secs(10),
             request_timeout: REQUEST_TIMEOUT,
             drain_bytes_max: 64 << 20,
             drain_timeout: Duration::from_secs(20),

@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A module describes what it serves as [`Endpoints`]. [`assemble`] joins those of all modules, serves their OpenAPI description as
-//! `/openapi.json`, and answers unknown paths and methods with a [`Problem`], as all refusals are.
+//! `/openapi.json`, and answers unknown paths and methods with a [`Problem`], as all refusals are. Every request passes the
+//! server's [`Gate`] first.
 
 mod answer;
 mod compression;
@@ -14,22 +15,25 @@ mod date;
 pub mod description;
 mod drain;
 mod error;
+mod gate;
 mod http2;
+mod json;
 mod limits;
 mod negotiation;
 mod origins;
 mod parameters;
 mod routes;
 mod server;
-mod stream;
 
 pub use error::{PROBLEM_MEDIA_TYPE, Problem};
+pub use gate::{Gate, Peer};
+pub use json::read_json;
 pub use limits::{Limits, REQUEST_TIMEOUT};
 pub use negotiation::weight;
 pub use origins::Origins;
-pub use parameters::read_parameters;
+pub use parameters::{flag, read_parameters};
 pub use routes::{Routes, Shortcut};
-pub use server::{BoundServer, Server};
+pub use server::{BoundServer, Guard, Server};
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri, header};

@@ -18,6 +18,12 @@ pub fn read_parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     T::deserialize(parameters).map_err(|error| Problem::unreadable_query(&error))
 }
 
+/// Reads a parameter that is `true` or `false`.
+pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
+    let Some(text) = value else { return Ok(false) };
+    text.parse().map_err(|_| Problem::bad_parameter(name, format!("{text:?} is neither true nor false")))
+}
+
 fn parameter(pair: &str) -> Result<(String, Value), Problem> {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
     let (Some(name), Some(value)) = (decode(name), decode(value)) else {

@@ -1,4 +1,4 @@
-//! Accepts connections and serves each of them, within limits.
+//! Serves each connection of the HTTP port, within limits.
 //!
 //! hyper is driven directly, because `axum::serve` installs no timer and its header timeout would never fire. The limits protect clients
 //! from each other: from one that sends its header byte by byte, one that never reads its answer, one that opens more connections than a
@@ -8,13 +8,15 @@ use super::answer::{answer, busy};
 use super::context::Context;
 use super::date::Dates;
 use super::drain::linger;
+use super::gate::{Gate, Peer};
 use super::http2;
 use super::limits::Limits;
 use super::origins::Origins;
 use super::routes::Routes;
-use super::stream::ClientStream;
 use axum::http::{HeaderValue, Request, header};
 use cluster::environment::{Environment, Listener, Stream, write_lock};
+use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol, WatchedStream};
+use cluster::tls::Tls;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -24,7 +26,17 @@ use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
+
+/// Who may use a server.
+pub struct Guard {
+    /// The port's certificate, if it speaks TLS.
+    pub tls: Option<Tls>,
+    /// Pages that a browser may let ask and send.
+    pub origins: Origins,
+    /// Decides on each request.
+    pub gate: Arc<dyn Gate>,
+}
 
 /// A server that listens, but does not accept connections yet.
 pub struct BoundServer {
@@ -47,7 +59,8 @@ impl BoundServer {
     }
 
     /// Serves `routes` until [`Server::shutdown`].
-    pub fn serve(self, routes: impl Into<Routes>, limits: Limits, origins: Origins) -> Server {
+    pub fn serve(self, routes: impl Into<Routes>, limits: Limits, guard: Guard) -> Server {
+        let Guard { tls, origins, gate } = guard;
         let (stop, stopped) = watch::channel(false);
         let connections = Arc::new(Semaphore::new(limits.connections_max));
         let routes: Arc<RwLock<Routes>> = Arc::new(RwLock::new(routes.into()));
@@ -58,16 +71,27 @@ impl BoundServer {
             limits: limits.clone(),
             routes: routes.clone(),
         };
+        let port = Port {
+            listener: self.listener.into(),
+            tls,
+            places: connections.clone(),
+            refusals_max: limits.refusals_max,
+            handshake_timeout: limits.handshake_timeout,
+            write_stall_timeout: limits.write_stall_timeout,
+            stopped: stopped.clone(),
+        };
         let context = Arc::new(Context {
             routes,
             environment: self.environment.clone(),
             limits,
             origins,
+            gate,
             connections,
             stopped,
             dates: Dates::default(),
         });
-        self.environment.tasks.spawn("http accept", accept(context, self.listener));
+        let tasks = &self.environment.tasks;
+        tasks.spawn("http accept", port.run(tasks.clone(), "http connection", context));
         server
     }
 }
@@ -100,37 +124,30 @@ impl Server {
     }
 }
 
-/// How long to wait after a failed accept: the reason (no file descriptors left) passes only with time.
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+impl Protocol for Context {
+    async fn serve(self: Arc<Self>, connection: Connection) {
+        let Connection { stream, address, encryption, is_over_limit, place } = connection;
+        if is_over_limit {
+            Box::pin(refuse(self, stream)).await;
+        } else {
+            serve(self, Arc::new(Peer { address, is_encrypted: encryption != Encryption::Plain }), stream).await;
+        }
+        drop(place);
+    }
 
-async fn accept(context: Arc<Context>, listener: Box<dyn Listener>) {
-    let refusals = Arc::new(Semaphore::new(context.limits.refusals_max));
-    let mut stopped = context.stopped.clone();
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            _ = stopped.wait_for(|stopped| *stopped) => return,
-        };
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::warn!(%error, "http: accepting a connection failed");
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            }
-        };
-        if let Ok(permit) = context.connections.clone().try_acquire_owned() {
-            context.environment.tasks.spawn("http connection", serve(context.clone(), stream, permit));
-        } else if let Ok(permit) = refusals.clone().try_acquire_owned() {
-            context.environment.tasks.spawn("http refusal", refuse(context.clone(), stream, permit));
+    fn dropped(&self, address: &str, why: &Dropped) {
+        match why {
+            Dropped::Accept(error) => tracing::warn!(%error, "http: accepting a connection failed"),
+            _ => tracing::debug!(address, %why, "http: connection dropped"),
         }
     }
 }
 
+type ClientStream = WatchedStream<Box<dyn Stream>>;
+
 /// Serves one connection until it closes, fails, idles too long or the server stops.
-async fn serve(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSemaphorePermit) {
-    let mut stream = ClientStream::new(stream, context.limits.write_stall_timeout);
-    let ended = serve_requests(&context, &mut stream).await;
+async fn serve(context: Arc<Context>, peer: Arc<Peer>, mut stream: ClientStream) {
+    let ended = serve_requests(&context, &peer, &mut stream).await;
     if let Err(error) = &ended {
         tracing::debug!(%error, "http: connection ended");
     }
@@ -142,11 +159,10 @@ async fn serve(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSema
             _ = tokio::time::timeout(context.limits.request_timeout, linger(stream)) => {}
         }
     }
-    drop(permit);
 }
 
-async fn serve_requests(context: &Arc<Context>, stream: &mut ClientStream<Box<dyn Stream>>) -> hyper::Result<()> {
-    let service = service_fn(|request| answer(context, request));
+async fn serve_requests(context: &Arc<Context>, peer: &Arc<Peer>, stream: &mut ClientStream) -> hyper::Result<()> {
+    let service = service_fn(|request| answer(context, peer, request));
     let mut connection = builder(&context.limits).serve_connection(TokioIo::new(stream), service);
     let mut stopped = context.stopped.clone();
     let ended = tokio::select! {
@@ -159,7 +175,7 @@ async fn serve_requests(context: &Arc<Context>, stream: &mut ClientStream<Box<dy
         // Found out in this way, HTTP/2 costs the other clients nothing.
         Some(Err(error)) if error.is_parse_version_h2() => {
             let parts = connection.into_parts();
-            Box::pin(http2::serve(context, parts.read_buf, parts.io.into_inner())).await
+            Box::pin(http2::serve(context, peer, parts.read_buf, parts.io.into_inner())).await
         }
         Some(ended) => ended,
         None => {
@@ -173,7 +189,7 @@ async fn serve_requests(context: &Arc<Context>, stream: &mut ClientStream<Box<dy
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers the first request of a connection over the limit with `503`.
-async fn refuse(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSemaphorePermit) {
+async fn refuse(context: Arc<Context>, stream: ClientStream) {
     let shared = context.clone();
     let service = service_fn(move |_: Request<Incoming>| {
         let mut response = busy(&shared);
@@ -183,7 +199,6 @@ async fn refuse(context: Arc<Context>, stream: Box<dyn Stream>, permit: OwnedSem
     let connection = builder(&context.limits).serve_connection(TokioIo::new(stream), service);
     // It does not matter whether the client has received the refusal.
     let _ = tokio::time::timeout(REFUSAL_TIMEOUT, connection).await;
-    drop(permit);
 }
 
 fn builder(limits: &Limits) -> http1::Builder {

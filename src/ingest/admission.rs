@@ -1,5 +1,6 @@
 //! Limits the requests in progress on this node, and the memory of their bodies. A request over the limit is refused, not queued.
 
+use crate::access::{Allowance, Denied};
 use crate::metrics::Level;
 use cluster::environment::lock;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -30,10 +31,16 @@ struct Used {
 /// How often the batcher of a partition that does not answer checks whether the budget is nearly used up.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The budget is used up: try again later.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this node has as many events under way as it may hold")]
-pub struct Overloaded;
+/// A budget is used up: try again later.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Overloaded {
+    /// The node's.
+    #[error("this node has as many events under way as it may hold")]
+    Node,
+    /// That of the request's key.
+    #[error(transparent)]
+    Key(Denied),
+}
 
 impl Admission {
     /// A budget of bytes (after decompression) and requests; `level` shows the bytes in use.
@@ -44,7 +51,7 @@ impl Admission {
     /// Lets one request in, with no bytes yet.
     pub fn admit(&self) -> Result<Permit, Overloaded> {
         self.budget.acquire(0, 1)?;
-        Ok(Permit { budget: self.budget.clone(), bytes: 0 })
+        Ok(Permit { budget: self.budget.clone(), bytes: 0, allowance: Allowance::default() })
     }
 
     /// Bytes and requests in use beyond three quarters of the budget. The caller must refuse this many.
@@ -71,7 +78,7 @@ impl Budget {
         let mut used = self.used();
         let (bytes, requests) = (used.bytes.saturating_add(bytes), used.requests + requests);
         if bytes > self.bytes_max || requests > self.requests_max {
-            return Err(Overloaded);
+            return Err(Overloaded::Node);
         }
         (used.bytes, used.requests) = (bytes, requests);
         self.level.set(bytes);
@@ -99,13 +106,26 @@ impl Budget {
 pub struct Permit {
     budget: Arc<Budget>,
     bytes: u64,
+    allowance: Allowance,
 }
 
 impl Permit {
+    /// Counts its bytes against the quota of a key as well. It must have none yet.
+    pub fn within(mut self, allowance: Allowance) -> Permit {
+        self.allowance = allowance;
+        self
+    }
+
+    /// What the request's key allows.
+    pub fn allowance(&self) -> &Allowance {
+        &self.allowance
+    }
+
     /// Reserves `bytes` more. Call this before they are held in memory.
     pub fn grow(&mut self, bytes: usize) -> Result<(), Overloaded> {
         let bytes = bytes as u64;
-        self.budget.acquire(bytes, 0)?;
+        self.allowance.hold(bytes).map_err(Overloaded::Key)?;
+        self.budget.acquire(bytes, 0).inspect_err(|_| self.allowance.release(bytes))?;
         self.bytes += bytes;
         Ok(())
     }
@@ -119,6 +139,7 @@ impl Permit {
     pub fn shrink(&mut self, bytes: usize) {
         let bytes = (bytes as u64).min(self.bytes);
         self.bytes -= bytes;
+        self.allowance.release(bytes);
         self.budget.release(bytes, 0);
     }
 }
@@ -141,14 +162,14 @@ mod tests {
         let mut second = admission.admit().unwrap();
         first.grow(60).unwrap();
         second.grow(40).unwrap();
-        assert_eq!(second.grow(1), Err(Overloaded));
+        assert_eq!(second.grow(1), Err(Overloaded::Node));
         assert_eq!(level.get(), 100);
         first.shrink(1);
         assert_eq!(second.grow(1), Ok(()));
         drop(first);
         assert_eq!(level.get(), 41);
         assert_eq!(second.grow(59), Ok(()));
-        assert_eq!(second.grow(usize::MAX), Err(Overloaded));
+        assert_eq!(second.grow(usize::MAX), Err(Overloaded::Node));
         drop(second);
         assert_eq!(level.get(), 0);
     }

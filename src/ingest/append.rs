@@ -1,5 +1,6 @@
 //! What ingestion needs of the log: the partition of each slot, and a durable append.
 
+use crate::access::KnownApps;
 use crate::domain::{CLOCK_AHEAD_MAX_MS, Expiry};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,6 +16,11 @@ pub trait Append: Send + Sync + 'static {
 
     /// Which hours the log's replicas no longer keep; `None` if they keep all.
     fn expiry(&self) -> Option<Arc<Expiry>> {
+        None
+    }
+
+    /// The apps that the log has; `None` if it takes any number.
+    fn known_apps(&self) -> Option<&KnownApps> {
         None
     }
 

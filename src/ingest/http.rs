@@ -10,6 +10,7 @@ mod tests;
 use super::body::Body;
 use super::intake::{Intake, Receipt};
 use super::reason::{REJECTIONS_LISTED_MAX, Reason};
+use crate::access::{Allowance, Caller};
 use crate::domain::format_duration;
 use crate::format::Token;
 use crate::http::description::Binary;
@@ -157,7 +158,7 @@ const ALL_REJECTED: &str = "all_lines_rejected";
         (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt did not count; `partly_refused`: some of it may", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "Too large: send it in parts", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "Another media type or encoding", body = Problem, content_type = "application/problem+json"),
-        (status = 429, description = "As many events in progress as the node may hold: send it again later", body = Problem, content_type = "application/problem+json"),
+        (status = 429, description = "`overloaded`, `over_quota`, `too_many_apps`, `too_many_producers`: send it again later", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Not known to be durable: send it again", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -165,10 +166,10 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
     // Read here, so that the future holds no headers until the events are durable.
     let headers = EventsParameters::errors_max(request.uri())
         .and_then(|errors_max| Ok((errors_max, Headers::of(request.headers())?)));
-    let body = request.into_body();
+    let (Caller(allowance), body) = (Caller::of(request.extensions()), request.into_body());
     async move {
         let receipt = match headers {
-            Ok((errors_max, headers)) => accept(&intake, errors_max, headers, body).await,
+            Ok((errors_max, headers)) => accept(&intake, allowance, errors_max, headers, body).await,
             Err(problem) => Err(problem),
         };
         let response = receipt.map_or_else(Problem::into_response, |receipt| response(&intake, receipt));
@@ -182,12 +183,13 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 
 async fn accept(
     intake: &Intake,
+    allowance: Allowance,
     errors_max: usize,
     headers: Headers,
     body: axum::body::Body,
 ) -> Result<Receipt, Problem> {
     let Headers { format, encoding, producer, length } = headers;
-    let mut permit = intake.admit().map_err(refusals::overloaded)?;
+    let mut permit = intake.admit().map_err(refusals::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
     let accepted = intake.accept(Body { format, encoding, bytes }, producer, permit);
     let mut receipt = accepted.await.map_err(refusals::refusal)?;

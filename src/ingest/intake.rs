@@ -13,6 +13,7 @@
 //! limits also refuse expired events that are older than the first attempt's oldest accepted one.
 
 use super::admission::{Admission, Overloaded, Permit};
+use super::allowed;
 use super::append::{Append, AppendError};
 use super::batcher::{Batcher, Outcome};
 use super::body::{self, Body, DecompressError, Encoding};
@@ -20,6 +21,7 @@ use super::buffers::{BufferPool, BuilderPool};
 use super::expired::Expired;
 use super::reason::{Reason, Rejections};
 use super::request::{BatchTooLarge, PartitionEvents, Request};
+use crate::access::Denied;
 use crate::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Identity, ProducerId, Sequence, TimeLimits, Verdict};
 use crate::format::{Part, Token};
 use crate::metrics::IngestMetrics;
@@ -89,6 +91,9 @@ pub enum Error {
     /// The node's budget is used up; nothing was stored.
     #[error(transparent)]
     Overloaded(#[from] Overloaded),
+    /// Its key or the limit of apps does not allow it; this attempt stored nothing.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// The events for one partition exceed the limit of a batch; nothing was stored.
     #[error(transparent)]
     BatchTooLarge(#[from] BatchTooLarge),
@@ -179,6 +184,7 @@ impl Intake {
         let receipt = match producer {
             None => {
                 let (request, _) = self.read(body, limits, self.shared.append.slots()).await?;
+                delivery.check(&request).await?;
                 delivery.deliver(request, None, Receipt::default()).await?
             }
             // Boxed, because it is large and many requests have no identity.
@@ -271,6 +277,10 @@ struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
+    async fn check(&self, request: &Request) -> Result<(), Denied> {
+        allowed::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+    }
+
     async fn deliver_identified(
         &self,
         body: Body,
@@ -293,6 +303,7 @@ impl Delivery<'_> {
         let home = slots[usize::from(producer.slot())];
         let expiry = self.intake.shared.append.expiry();
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
+        self.check(&request).await?;
         let mut identity = Identity { producer, sequence, body_hash, limits };
         if let Some(expiry) = expiry.as_ref().filter(|_| request.rejections.count > 0) {
             let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
@@ -309,6 +320,7 @@ impl Delivery<'_> {
             let is_longer_now = identity.limits.earliest < first.earliest;
             let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
             (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots.clone()).await?;
+            allowed::check_scope(&request, self.permit.allowance())?;
             identity.limits = first;
             events = request.take(home).events;
         }

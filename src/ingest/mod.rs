@@ -11,6 +11,7 @@
 //! is described in [`intake`].
 
 mod admission;
+mod allowed;
 mod append;
 mod batcher;
 mod body;

@@ -1,7 +1,8 @@
 //! Answers what operators ask, from all parts of the node.
 
+use super::exposure::Exposure;
 use super::settings::ClusterSettings;
-use crate::admin::{Digest, Progress, QuarantinedEntry, SettingsAnswer, Source};
+use crate::admin::{Digest, Progress, QuarantinedEntry, SecurityAnswer, SettingsAnswer, Source};
 use crate::format::Quarantined;
 use crate::metrics::{Figures, PartitionFigures};
 use crate::query::Query;
@@ -26,6 +27,8 @@ pub struct NodeSource {
     pub store: Store,
     /// Settings that all nodes share.
     pub settings: ClusterSettings,
+    /// Knows what is open to the network.
+    pub exposure: Exposure,
     /// Tells how much disk space is used.
     pub environment: Environment,
 }
@@ -56,6 +59,10 @@ impl Source for NodeSource {
             partitions: self.cluster.partitions().len(),
             replication_factor: self.cluster.replication_factor(),
         }
+    }
+
+    fn security(&self) -> SecurityAnswer {
+        self.exposure.answer()
     }
 
     async fn disk_used_bytes(&self) -> Option<u64> {
@@ -126,6 +133,7 @@ impl Source for NodeSource {
     }
 
     async fn figures(&self) -> Figures {
+        self.exposure.measure();
         let disk_bytes = self.disk_used_bytes().await.unwrap_or(0);
         let log = self.cluster.log_activity();
         let leaderships = self.cluster.leaderships().borrow().clone();

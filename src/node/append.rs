@@ -1,6 +1,7 @@
 //! Implements the log that `ingest` appends to.
 
 use super::retention::CurrentExpiry;
+use crate::access::KnownApps;
 use crate::domain::Expiry;
 use crate::ingest::{Append, AppendError};
 use async_trait::async_trait;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 pub struct ClusterAppend {
     pub cluster: Cluster,
     pub expiry: CurrentExpiry,
+    pub apps: KnownApps,
 }
 
 #[async_trait]
@@ -25,7 +27,14 @@ impl Append for ClusterAppend {
         self.expiry.get()
     }
 
+    fn known_apps(&self) -> Option<&KnownApps> {
+        Some(&self.apps)
+    }
+
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        if let Some(reason) = self.cluster.conflict() {
+            return Err(AppendError::Unavailable(reason));
+        }
         match self.cluster.append(partition, entry, deadline).await {
             Ok(appended) => Ok(appended.answer),
             Err(cluster::AppendError::TooLarge) => Err(AppendError::TooLarge),

@@ -2,6 +2,7 @@
 
 use super::outcomes;
 use super::settings::ClusterSettings;
+use crate::access::KeyGate;
 use crate::admin::Starting;
 use crate::metrics::StoreMetrics;
 use crate::query::{self, LedPartitions};
@@ -9,7 +10,7 @@ use crate::rollup::{Engine, Policy, Store};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
-use cluster::{Host, PartitionId, StateMachine};
+use cluster::{Host, KeySource, PartitionId, StateMachine};
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub struct ProductHost {
     policy: Policy,
     metrics: StoreMetrics,
     starting: Starting,
+    gate: KeyGate,
     store: OnceCell<Store>,
     led: OnceLock<LedPartitions>,
 }
@@ -38,9 +40,10 @@ impl ProductHost {
         policy: Policy,
         metrics: StoreMetrics,
         starting: Starting,
+        gate: KeyGate,
     ) -> ProductHost {
         let (store, led) = (OnceCell::new(), OnceLock::new());
-        ProductHost { environment, engine, policy, metrics, starting, store, led }
+        ProductHost { environment, engine, policy, metrics, starting, gate, store, led }
     }
 
     /// Returns the node's store. The first call opens it with the cluster's settings.
@@ -93,6 +96,10 @@ impl Host for ProductHost {
 
     fn starting(&self, what: &str) {
         self.starting.waits_for(what);
+    }
+
+    fn follow_keys(&self, keys: Arc<dyn KeySource>) {
+        self.gate.follow(keys);
     }
 
     async fn close(&self, partition: PartitionId, settings: Bytes) -> io::Result<()> {

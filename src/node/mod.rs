@@ -6,8 +6,11 @@
 
 mod admin;
 mod append;
+mod apps;
+mod certificates;
 mod commands;
 mod erasing;
+mod exposure;
 mod freshness;
 mod host;
 mod housekeeping;
@@ -19,21 +22,28 @@ mod reads;
 mod retention;
 mod settings;
 
+pub use certificates::ReadFile;
+
+use crate::access::{self, KeyGate, KnownApps};
 use crate::admin::{Eraser, Starting};
 use crate::aggregate::{self, Aggregation};
 use crate::config::Config;
 use crate::format::FEATURE_LEVEL;
-use crate::http::{self, BoundServer, Limits, Origins};
+use crate::http::{self, BoundServer, Guard, Limits, Origins};
 use crate::ingest::{self, Intake};
-use crate::metrics::Metrics;
+use crate::metrics::{Level, Metrics};
 use crate::query::{self, LedPartitions, Query};
 use crate::rollup::{self, Engine, Policy, Store};
 use admin::NodeSource;
 use append::ClusterAppend;
+use apps::ClusterApps;
+use certificates::Files;
 use cluster::environment::Environment;
+use cluster::tls::Tls;
 use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
 use erasing::ErasureTasks;
+use exposure::Exposure;
 use futures::future::BoxFuture;
 use host::ProductHost;
 use partition::LedPartition;
@@ -81,6 +91,7 @@ pub async fn run(
     config: Config,
     environment: Environment,
     engine: Engine,
+    read_file: ReadFile,
     shutdown: impl Future<Output = ()>,
     ready: impl FnOnce(&Ready),
 ) -> Result<(), Error> {
@@ -88,7 +99,7 @@ pub async fn run(
     let environment = planted::environment(environment);
     tokio::pin!(shutdown);
     let started = tokio::select! {
-        started = start(&config, &environment, engine) => started?,
+        started = start(&config, &environment, engine, read_file) => started?,
         // No clean stop is needed: nothing was acked yet, and the files on disk are valid at any time.
         () = &mut shutdown => {
             environment.tasks.shutdown();
@@ -111,8 +122,13 @@ pub async fn run(
 }
 
 /// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run`].
-fn start<'a>(config: &'a Config, environment: &'a Environment, engine: Engine) -> BoxFuture<'a, Result<Node, Error>> {
-    Box::pin(Node::start(config, environment, engine))
+fn start<'a>(
+    config: &'a Config,
+    environment: &'a Environment,
+    engine: Engine,
+    read_file: ReadFile,
+) -> BoxFuture<'a, Result<Node, Error>> {
+    Box::pin(Node::start(config, environment, engine, read_file))
 }
 
 /// The parts of a node that serves.
@@ -125,26 +141,25 @@ struct Node {
 }
 
 impl Node {
-    async fn start(config: &Config, environment: &Environment, engine: Engine) -> Result<Node, Error> {
+    async fn start(
+        config: &Config,
+        environment: &Environment,
+        engine: Engine,
+        read_file: ReadFile,
+    ) -> Result<Node, Error> {
         let metrics = Metrics::new();
         // The HTTP server comes first: while the node starts, it answers what the node waits for.
-        let server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
-            Error::Failed(format!("listening for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
-        })?;
+        let starting = Starting::default();
+        let (server, gate) = start_http(config, environment, &read_file, &starting, &metrics).await?;
         let (_, port) = server.address().rsplit_once(':').unwrap_or_default();
         let http_address = config.advertised_http_address(port);
-        let starting = Starting::default();
-        // A request that waits as long as `request_deadline` allows must not hit the HTTP server's own limit first.
-        let http_limits = Limits::default();
-        let request_timeout = http_limits.request_timeout.max(2 * config.request_deadline);
-        let http_limits = Limits { request_timeout, ..http_limits }.within(config.open_files_max);
-        let origins = Origins(config.cors_origins.clone());
-        let server = server.serve(starting.clone().routes(metrics.clone()), http_limits, origins);
+        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
         // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
         let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
-        let host =
-            Arc::new(ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting.clone()));
-        let cluster = Cluster::start(environment.clone(), cluster_config(config, &http_address), host.clone()).await;
+        let host = ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
+        let host = Arc::new(host);
+        let cluster =
+            Cluster::start(environment.clone(), cluster_config(config, &http_address, tls), host.clone()).await;
         let cluster = cluster.map_err(|error| start_error(config, &error))?;
         let settings =
             ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
@@ -173,19 +188,27 @@ impl Node {
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
         let expiry = CurrentExpiry::new(&cluster, environment);
         let eraser = start_erasing(config, environment, &cluster, &store, expiry.clone());
-        let append = append(ClusterAppend { cluster: cluster.clone(), expiry }, environment);
+        let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
+        let append = append(ClusterAppend { cluster: cluster.clone(), expiry, apps }, environment);
         let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
             store: store.clone(),
             settings,
+            exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
             environment: environment.clone(),
         };
         let admin = crate::admin::endpoints(Arc::new(source), metrics);
-        let endpoints =
-            [ingest::endpoints(intake), query::endpoints(query), admin, crate::admin::erase_endpoints(eraser)];
-        server.switch(http::assemble(endpoints));
+        let erase = crate::admin::erase_endpoints(eraser);
+        gate.enter(&cluster);
+        server.switch(http::assemble([
+            ingest::endpoints(intake),
+            query::endpoints(query),
+            admin,
+            erase,
+            access::endpoints(gate),
+        ]));
         let ready = Ready { node_name: cluster.node_name(), http_address, cluster_address: cluster.cluster_address() };
         Ok(Node { ready, cluster, aggregation, store, server })
     }
@@ -201,6 +224,32 @@ impl Node {
             tracing::warn!(%error, "the store was not written out; the log holds what is missing");
         }
     }
+}
+
+async fn start_http(
+    config: &Config,
+    environment: &Environment,
+    read_file: &ReadFile,
+    starting: &Starting,
+    metrics: &Metrics,
+) -> Result<(http::Server, KeyGate), Error> {
+    let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
+    let server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
+        Error::Failed(format!("listening for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
+    })?;
+    // A request that waits as long as `request_deadline` allows must not hit the HTTP server's own limit first.
+    let limits = Limits::default();
+    let request_timeout = limits.request_timeout.max(2 * config.request_deadline);
+    let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
+    let refuses_plain = tls.is_some() && !config.allow_plain_http;
+    let gate = KeyGate::new(environment, config.admin_key.as_ref(), refuses_plain, metrics.access.clone());
+    let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
+    Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
+}
+
+async fn tls(files: Option<Files>, environment: &Environment, expiry: &Level) -> Result<Option<Tls>, Error> {
+    let Some(files) = files else { return Ok(None) };
+    files.follow(environment, expiry.clone()).await.map(Some).map_err(Error::Configuration)
 }
 
 async fn start_aggregation(
@@ -245,7 +294,7 @@ fn start_erasing(
     commands
 }
 
-fn cluster_config(config: &Config, http_address: &str) -> cluster::Config {
+fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> cluster::Config {
     let is_named = !config.node_name.is_empty();
     cluster::Config {
         build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level: FEATURE_LEVEL },
@@ -253,6 +302,10 @@ fn cluster_config(config: &Config, http_address: &str) -> cluster::Config {
         keeps_name: !is_named,
         http_address: http_address.to_owned(),
         cluster_address: config.cluster_addr.clone(),
+        advertised_address: Some(config.advertise_cluster_addr.clone()).filter(|address| !address.is_empty()),
+        tls,
+        join_token: config.join_token.clone(),
+        founding_wait: config.founding_wait,
         join: config.join.clone(),
         is_restored: config.is_restored,
         wait_for_all: config.wait_for_all.unwrap_or_default(),

@@ -21,7 +21,11 @@ async fn start(directory: &Path, config: Config) -> Running {
         let shutdown = async {
             let _ = stopped.await;
         };
-        run(config, environment, Engine::Journal, shutdown, |ready| drop(sender.send(ready.clone()))).await.unwrap();
+        run(config, environment, Engine::Journal, Arc::new(|path| std::fs::read(path)), shutdown, |ready| {
+            drop(sender.send(ready.clone()))
+        })
+        .await
+        .unwrap();
     });
     let ready = ready.await.expect("the node starts");
     Running { http: ready.http_address, _stop: stop }

@@ -238,13 +238,17 @@ impl Query {
         }
     }
 
+    pub(super) fn partition_of(&self, slot: u16) -> PartitionId {
+        self.inner.partitions.of_slot(slot)
+    }
+
     /// A partition in the token that this cluster does not have: the token is of another cluster.
     pub(super) fn foreign_partition(&self, token: &Token) -> Option<PartitionId> {
         let partitions = self.inner.partitions.all();
         token.offsets().map(|(partition, _)| partition).find(|partition| !partitions.contains(partition))
     }
 
-    async fn apps_of(
+    pub(super) async fn apps_of(
         &self,
         partition: PartitionId,
         selection: &AppSelection,

@@ -13,6 +13,7 @@ use super::csv::Shape;
 use super::execute::Query;
 use super::hours_writer::HoursWriter;
 use super::request::{self, AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
+use crate::access::Caller;
 use crate::domain::AppId;
 use crate::format::{AppSelection, HourSelection, Token};
 use crate::http::{Endpoints, Problem, description, read_parameters};
@@ -106,10 +107,14 @@ struct HourPath {
     hour: String,
 }
 
-/// The app, which either the path or the query string must name.
-fn app(path: Option<String>, parameter: Option<String>) -> Result<AppId, Problem> {
+/// The app, which either the path or the query string must name, if the caller's key is for it.
+fn app(caller: &Caller, path: Option<String>, parameter: Option<String>) -> Result<AppId, Problem> {
     match (path, parameter) {
-        (Some(app), None) | (None, Some(app)) => request::parse_app(&app),
+        (Some(app), None) | (None, Some(app)) => {
+            let app = request::parse_app(&app)?;
+            caller.0.check_app(app.as_str())?;
+            Ok(app)
+        }
         (None, None) => Err(Problem::bad_parameter("app_id", "is missing")),
         (Some(_), Some(_)) => Err(Problem::bad_parameter("app_id", "stands in the path already")),
     }
@@ -151,11 +156,17 @@ type PathOf<T> = Result<Path<T>, PathRejection>;
         (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn hour(State(query): State<Query>, path: PathOf<HourPath>, uri: Uri, headers: HeaderMap) -> Response {
+async fn hour(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<HourPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
     let parse = || {
         let Path(path) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
         let parameters: HourParameters = read_parameters(&uri)?;
-        let (app, hour) = (app(path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
+        let (app, hour) = (app(&caller, path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
         request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
         Ok((app, hour, parameters.q, consistency))
@@ -184,11 +195,17 @@ async fn hour(State(query): State<Query>, path: PathOf<HourPath>, uri: Uri, head
         (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn hours(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, headers: HeaderMap) -> Response {
+async fn hours(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<AppPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let parameters: RangeParameters = read_parameters(&uri)?;
-        let app = app(app_path(path)?, parameters.app_id)?;
+        let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let mut range = request::parse_range(parameters.from.as_deref(), parameters.to.as_deref())?;
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
@@ -222,11 +239,17 @@ async fn hours(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, head
         (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn summary(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, headers: HeaderMap) -> Response {
+async fn summary(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<AppPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let parameters: SummaryParameters = read_parameters(&uri)?;
-        let app = app(app_path(path)?, parameters.app_id)?;
+        let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let range = request::parse_range(parameters.from.as_deref(), parameters.to.as_deref())?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
@@ -254,7 +277,7 @@ async fn summary(State(query): State<Query>, path: PathOf<AppPath>, uri: Uri, he
         (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn apps(State(query): State<Query>, uri: Uri, headers: HeaderMap) -> Response {
+async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let parameters: AppsParameters = read_parameters(&uri)?;
@@ -263,7 +286,10 @@ async fn apps(State(query): State<Query>, uri: Uri, headers: HeaderMap) -> Respo
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
         let prefix = request::parse_prefix(parameters.prefix)?;
         let selection = AppSelection { prefix, after, apps_max };
-        let found = query.apps(&selection, &consistency).await;
+        let found = match caller.0.scope() {
+            Some(scope) => query.apps_within(scope, &selection, &consistency).await,
+            None => query.apps(&selection, &consistency).await,
+        };
         let (page, as_of) = found.map_err(|error| refusal(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
         let answer = AppsAnswer { apps: page.apps.iter().map(AppAnswer::from).collect(), next, as_of: None };

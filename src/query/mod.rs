@@ -20,6 +20,7 @@
 
 mod answer;
 mod answer_cache;
+mod app_lists;
 mod csv;
 mod error;
 mod execute;

@@ -35,11 +35,12 @@ fn check_by(document: &Value, method: &str, path: &str, answer: &Answer) -> Resu
     };
     let paths = document["paths"].as_object().ok_or("no paths")?;
     let Some(item) = paths.iter().find(|(template, _)| fits(template)).map(|(_, item)| item) else {
-        let is_told = path == "/openapi.json" || answer.status == 404 || answer.refusal() == (503, "not_ready");
+        let is_told =
+            path == "/openapi.json" || matches!(answer.status, 401 | 404) || answer.refusal() == (503, "not_ready");
         return if is_told { Ok(()) } else { Err("the path is not described".to_owned()) };
     };
     let Some(operation) = item.get(method.to_lowercase()) else {
-        return if answer.status == 405 { Ok(()) } else { Err("the method is not described".to_owned()) };
+        return if matches!(answer.status, 401 | 405) { Ok(()) } else { Err("the method is not described".to_owned()) };
     };
     let answers = &operation["responses"];
     let described = answers.get(answer.status.to_string()).or(answers.get("default")).ok_or("no such status")?;

@@ -152,6 +152,14 @@ impl Node {
         usize::try_from(self.launch()).unwrap()
     }
 
+    /// Gives a flag this value from the next start on.
+    pub fn set(&mut self, flag: &str, value: &str) {
+        match self.arguments.iter().position(|argument| argument == flag) {
+            Some(at) => value.clone_into(&mut self.arguments[at + 1]),
+            None => self.arguments.extend([flag, value].map(str::to_owned)),
+        }
+    }
+
     /// What it has logged.
     pub fn told(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
@@ -201,6 +209,8 @@ impl Node {
         let binary = env!("CARGO_BIN_EXE_hourmark").to_owned();
         let words: Vec<&String> = self.wrapper.iter().chain([&binary]).chain(&self.arguments).collect();
         let mut command = Command::new(words[0]);
+        // It would add a second and a half to every test.
+        command.env("HOURMARK_FOUNDING_WAIT", "off");
         let child = command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         self.child = Some(child.unwrap());
     }

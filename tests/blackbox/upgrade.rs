@@ -25,7 +25,7 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
             assert_eq!(answer.body, *expected, "{path}");
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
-        eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 2));
+        eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 3));
         node.signal("TERM");
     }
     node.start();

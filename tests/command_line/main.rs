@@ -91,6 +91,11 @@ async fn help_texts_are_the_golden_ones() {
         ("bench-local", &["bench", "local", "--help"]),
         ("drain", &["drain", "--help"]),
         ("remove", &["remove", "--help"]),
+        ("key", &["key", "--help"]),
+        ("key-create", &["key", "create", "--help"]),
+        ("certs", &["certs", "--help"]),
+        ("join-token", &["join-token", "--help"]),
+        ("audit", &["audit", "--help"]),
         ("completions", &["completions", "--help"]),
         ("man", &["man", "--help"]),
     ] {

@@ -6,7 +6,8 @@ use crate::envelope;
 use crate::environment::{Environment, Listener};
 use crate::ids::{ClusterId, NodeId};
 use crate::message;
-use crate::transport::{Directory, Handler, Identity, Limits, Peer, Reply, Request, Transport};
+use crate::transport::{Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Transport};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Answers every request with [`Answer::New`], until it is dropped.
@@ -17,13 +18,30 @@ pub struct Answering {
 
 impl Answering {
     /// Accepts connections from a listener that others use later.
-    pub fn start(environment: &Environment, listener: &Arc<dyn Listener>, node: NewNode) -> Answering {
+    pub fn start(environment: &Environment, listener: &Arc<dyn Listener>, gate: &Gate, node: NewNode) -> Answering {
         let nobody = Identity { cluster: ClusterId(0), node: NodeId(0) };
-        let says = Arc::new(SaysNew { node, called_by: OnceLock::new() });
+        let says = Arc::new(SaysNew { node, called_by: OnceLock::new(), has_turned_away: AtomicBool::new(false) });
         let directory = Arc::new(NoAddresses);
-        let transport =
-            Transport::start(environment, nobody, listener.clone(), directory, says.clone(), Limits::default());
+        let transport = Transport::start(
+            environment,
+            nobody,
+            listener.clone(),
+            gate.clone(),
+            directory,
+            says.clone(),
+            Limits::default(),
+        );
         Answering { transport, says }
+    }
+
+    /// Who may speak to this node.
+    pub fn gate(&self) -> &Gate {
+        self.transport.gate()
+    }
+
+    /// Whether what seems to be a node has called, and TLS has kept it from saying or proving of which cluster.
+    pub fn has_turned_a_node_away(&self) -> bool {
+        self.says.has_turned_away.load(Ordering::Relaxed)
     }
 
     /// What it answers now.
@@ -41,6 +59,7 @@ impl Drop for Answering {
 struct SaysNew {
     node: NewNode,
     called_by: OnceLock<ClusterId>,
+    has_turned_away: AtomicBool,
 }
 
 impl SaysNew {
@@ -56,6 +75,10 @@ impl Handler for SaysNew {
 
     fn refused(&self, cluster: ClusterId) {
         self.called_by.get_or_init(|| cluster);
+    }
+
+    fn turned_away(&self) {
+        self.has_turned_away.store(true, Ordering::Relaxed);
     }
 
     fn serves_strangers(&self, kind: u8) -> bool {

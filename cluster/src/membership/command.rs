@@ -1,6 +1,8 @@
 //! What can be proposed to the metadata group.
 
+use super::protection::{AuditRecord, JoinToken};
 use crate::ids::{ClusterId, NodeId, PartitionId};
+use crate::secret::SecretHash;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +72,46 @@ pub enum Command {
         /// Opaque.
         settings: Bytes,
     },
+    /// Changes the product's keys. This and all that follow need level 3.
+    ChangeKeys {
+        /// The revision that they replace. Without effect if there is another one by now.
+        base: u64,
+        /// Opaque.
+        keys: Bytes,
+    },
+    /// Ends plain text between nodes. Without effect if it has ended, or if a member is missing.
+    Encrypt {
+        /// The name in each node's certificate.
+        certified: BTreeMap<NodeId, String>,
+        /// For nodes that create the cluster together with this one.
+        invitations: Vec<(SecretHash, JoinToken)>,
+    },
+    /// Stores a join token, and drops those that have expired.
+    AddToken {
+        /// Of its secret.
+        hash: SecretHash,
+        /// Its limits.
+        token: JoinToken,
+        /// The proposer's time, in ms since 1970.
+        now_ms: u64,
+    },
+    /// Takes all uses from these join tokens.
+    RevokeTokens(Vec<SecretHash>),
+    /// Like [`Command::AddNode`], once plain text has ended. A repeat uses no token.
+    AddCertifiedNode {
+        /// Drawn at random by the node before it asked, and kept.
+        entry: u128,
+        /// Where it is.
+        node: NodeAddress,
+        /// The name in its certificate.
+        name: String,
+        /// One of these must be valid.
+        tokens: Vec<SecretHash>,
+        /// The proposer's time, in ms since 1970.
+        now_ms: u64,
+    },
+    /// Adds a record to the audit, or its outcome.
+    Audit(AuditRecord),
 }
 
 /// Whether a node belongs to the cluster, and whether it should hold partitions.
@@ -106,6 +148,6 @@ pub enum Outcome {
     Node(NodeId),
     /// The command did not fit the state; nothing changed.
     Refused,
-    /// The settings are those of the command, in this revision.
+    /// The settings or keys are those of the command, in this revision.
     Revision(u64),
 }

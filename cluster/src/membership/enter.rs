@@ -6,6 +6,7 @@ use super::join::{Answer, Ask, ask};
 use crate::config::Config;
 use crate::environment::{Backoff, Environment};
 use crate::ids::{ClusterId, NodeId};
+use crate::secret::Secret;
 use crate::state_machine::Host;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,7 +46,7 @@ pub async fn enter(
     host: &dyn Host,
 ) -> Result<Entrance, String> {
     let own = config.build.feature_level;
-    let question = (Ask::Enter { entry, node: node.clone() }, own);
+    let question = (Ask::Enter { entry, node: node.clone() }, own, config.join_token.as_ref().map(Secret::reveal));
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     let mut last_reason = String::new();
     let mut agreed_since = None;
@@ -55,7 +56,7 @@ pub async fn enter(
         let mut missing = None;
         // Ask every node; one member that lets this node in is enough.
         for address in config.join.iter().filter(|address| **address != node.cluster) {
-            match ask(environment, address, &question, ANSWER_TIMEOUT).await {
+            match ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await {
                 Ok((member, Answer::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
                 Ok((member, Answer::Refused)) => {
                     return Err(format!("cluster {} at {address} does not let this node in", member.cluster));
@@ -63,6 +64,15 @@ pub async fn enter(
                 Ok((_, Answer::TooOld(level))) => {
                     return Err(format!(
                         "this build has feature level {own}, and is too old for the cluster of {address}, which has {level}"
+                    ));
+                }
+                Ok((_, Answer::NeedsToken)) => return Err(needs_token(config, address)),
+                Ok((_, Answer::NotEncrypted)) => {
+                    missing = Some(format!("not all nodes of the cluster of {address} have a certificate yet"));
+                }
+                Ok((_, Answer::NameTaken)) => {
+                    missing = Some(format!(
+                        "a node of the cluster of {address} has a certificate with the same name as this one's"
                     ));
                 }
                 Ok((_, Answer::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
@@ -95,4 +105,39 @@ pub async fn enter(
         }
         sleep(wait).await;
     }
+}
+
+fn needs_token(config: &Config, address: &str) -> String {
+    let why = match config.join_token {
+        Some(_) => "does not know this join token, or it has expired or is used up",
+        None => "lets no node in without a join token",
+    };
+    format!("the cluster of {address} {why}: make one with `hourmark join-token`, and give it as --join-token")
+}
+
+/// Listens whether nodes of a cluster call this one, before it creates a cluster of its own. They do if it was one of them and has lost
+/// its directory: it would then take events that they never see.
+pub async fn check_nobody_calls(answering: &Answering, wait: Duration, host: &dyn Host) -> Result<(), String> {
+    host.starting("listening whether nodes of a cluster call this one, before it creates one");
+    let until = Instant::now() + wait;
+    while Instant::now() < until {
+        sleep(RETRY_MIN).await;
+        if let Some(cluster) = answering.node().called_by {
+            return Err(still_called(&format!("nodes of cluster {cluster}"), "start it again"));
+        }
+        if answering.has_turned_a_node_away() {
+            let start = "start it again with certificates like theirs and";
+            return Err(still_called("nodes with other settings of TLS", start));
+        }
+    }
+    Ok(())
+}
+
+/// What to do about a node without `--join` that another cluster takes for a member. `start`: how to start it.
+pub fn still_called(callers: &str, start: &str) -> String {
+    format!(
+        "{callers} call this node, but its data directory does not have their data. If a disk is not mounted or --data-dir is \
+         wrong, mend that. If the data is lost, {start} with --join and one of those nodes, then remove the old node with \
+         `hourmark remove --force`. If a second cluster is meant, start it with --founding-wait off"
+    )
 }

@@ -53,6 +53,9 @@ impl NewNode {
             if other.address != *address {
                 return Err(format!("the node at {address} calls itself {}: name it so in --join", other.address));
             }
+            if other.nodes.len() == 1 {
+                return Err(format!("{address} is about to create the cluster"));
+            }
             if other.nodes != self.nodes {
                 let (own, theirs) = (list(&self.nodes), list(&other.nodes));
                 return Err(format!(

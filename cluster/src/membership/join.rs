@@ -4,13 +4,13 @@
 //! the metadata group, which answers with the node's id: always the same one for this entry number. So asking again, after a lost
 //! answer or a crash of either side, does not add a second node.
 
-use super::command::{Command, NodeAddress, Outcome, Standing};
+use super::command::{NodeAddress, Outcome, Standing};
 use super::founding::NewNode;
 use crate::envelope;
 use crate::environment::Environment;
 use crate::ids::{ClusterId, GroupId, LogPosition, NodeId};
 use crate::message;
-use crate::transport::{CallError, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
+use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// What is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ask {
-    /// A node wants to enter. Its feature level follows the question, where builds of the first level do not look.
+    /// A node wants to enter. Its feature level and its join token follow the question, where builds of the first level do not look.
     Enter { entry: u128, node: NodeAddress },
     /// A member says where it is now.
     Announce { cluster: ClusterId, id: NodeId, node: NodeAddress },
@@ -54,17 +54,12 @@ pub enum Answer {
     Nodes(Vec<(NodeId, Standing, String)>),
     /// The cluster has this feature level, which is above that of the node.
     TooOld(u16),
-}
-
-impl Ask {
-    /// What to propose to the metadata group of `cluster`; `None` if the node belongs to another one, or there is nothing to decide.
-    pub fn command(self, cluster: ClusterId) -> Option<Command> {
-        match self {
-            Ask::Enter { entry, node } => Some(Command::AddNode { entry, node }),
-            Ask::Announce { cluster: own, id, node } => (own == cluster).then_some(Command::UpdateNode { id, node }),
-            Ask::Rejoin { .. } | Ask::Nodes { .. } => None,
-        }
-    }
+    /// The node has a certificate, and some members have none yet: ask again.
+    NotEncrypted,
+    /// The node has shown no valid join token.
+    NeedsToken,
+    /// A member that is alive has a certificate with the same name: ask again.
+    NameTaken,
 }
 
 impl Answer {
@@ -81,13 +76,14 @@ impl Answer {
 /// Sends one member an [`Ask`]. Returns who it is, and its answer.
 pub async fn ask(
     environment: &Environment,
+    gate: &Gate,
     address: &str,
     ask: &impl Serialize,
     timeout: Duration,
 ) -> Result<(Identity, Answer), String> {
     let header = envelope::encode(ask);
     let request = Request { kind: message::JOIN, group: GroupId::METADATA, header, body: Vec::new() };
-    let answered = call_stranger(environment, address, request, Instant::now() + timeout).await;
+    let answered = call_stranger(environment, gate, address, request, Instant::now() + timeout).await;
     let (identity, response) = answered.map_err(|error: CallError| error.to_string())?;
     let answer: Answer = envelope::decode(&response.header).map_err(|error| error.to_string())?;
     Ok((identity, answer))

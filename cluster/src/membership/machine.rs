@@ -6,12 +6,13 @@
 use super::addresses::Addresses;
 use super::command::{Command, Outcome};
 use super::file::{self, Kind};
+use super::protection::Protection;
 use super::state::{Features, State};
 use crate::envelope;
 use crate::environment::{Environment, lock};
 use crate::ids::{LogPosition, NodeId};
 use crate::state_machine::{
-    Committed, Durable, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
+    Committed, Durable, KeySource, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -26,6 +27,8 @@ pub const PATH: &str = "metadata";
 const KIND: Kind = Kind { path: PATH, magic: *b"HMMD", version: 1 };
 /// Once the feature level was raised: the same, followed by the [`Features`]. Older builds refuse it.
 const KIND_WITH_FEATURES: Kind = Kind { version: 2, ..KIND };
+/// Once there is any [`Protection`]: that follows the features.
+const KIND_WITH_PROTECTION: Kind = Kind { version: 3, ..KIND };
 
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,18 +43,26 @@ pub struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        match self.state.features == Features::default() {
-            true => file::encode(KIND, self),
-            false => file::encode(KIND_WITH_FEATURES, &(self, &self.state.features)),
+        let State { features, protection, .. } = &self.state;
+        if *protection != Protection::default() {
+            file::encode(KIND_WITH_PROTECTION, &(self, features, protection))
+        } else if *features != Features::default() {
+            file::encode(KIND_WITH_FEATURES, &(self, features))
+        } else {
+            file::encode(KIND, self)
         }
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Stored> {
-        if !file::has_version(KIND_WITH_FEATURES, bytes) {
+        let (mut stored, features, protection): (Stored, _, _) = if file::has_version(KIND_WITH_PROTECTION, bytes) {
+            file::decode(KIND_WITH_PROTECTION, bytes)?
+        } else if file::has_version(KIND_WITH_FEATURES, bytes) {
+            let (stored, features) = file::decode(KIND_WITH_FEATURES, bytes)?;
+            (stored, features, Protection::default())
+        } else {
             return file::decode(KIND, bytes);
-        }
-        let (mut stored, features): (Stored, Features) = file::decode(KIND_WITH_FEATURES, bytes)?;
-        stored.state.features = features;
+        };
+        (stored.state.features, stored.state.protection) = (features, protection);
         Ok(stored)
     }
 }
@@ -72,6 +83,19 @@ pub struct Machine {
 struct Held {
     applied: Durable,
     durable: Durable,
+    /// The revision of the keys in the file.
+    durable_keys: u64,
+}
+
+impl KeySource for watch::Receiver<Arc<State>> {
+    fn revision(&self) -> u64 {
+        self.borrow().protection.keys_revision
+    }
+
+    fn keys(&self) -> (u64, Bytes) {
+        let protection = &self.borrow().protection;
+        (protection.keys_revision, protection.keys.clone())
+    }
 }
 
 /// A command as the log's bytes.
@@ -101,12 +125,22 @@ impl Machine {
         Machine {
             environment: environment.clone(),
             node,
-            held: Mutex::new(Held { applied: durable.clone(), durable }),
+            held: Mutex::new(Held { applied: durable.clone(), durable, durable_keys: state.protection.keys_revision }),
             state: watch::channel(Arc::new(state)).0,
             changed: Notify::new(),
             addresses: Addresses::default(),
             writing: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Publishes its states where others have begun to watch before it was there. They have seen the state of the same file so far.
+    pub fn publishing_to(self, state: watch::Sender<Arc<State>>) -> Machine {
+        Machine { state, ..self }
+    }
+
+    /// The revision of the keys that a restart would begin with.
+    pub fn durable_keys(&self) -> u64 {
+        self.held().durable_keys
     }
 
     /// The state now.
@@ -169,7 +203,8 @@ impl Machine {
             return Ok(()); // A snapshot has overtaken it.
         }
         file::write_bytes(&self.environment, KIND, stored.encode()).await?;
-        self.held().durable = durable_of(stored);
+        let mut held = self.held();
+        (held.durable, held.durable_keys) = (durable_of(stored), stored.state.protection.keys_revision);
         Ok(())
     }
 
@@ -250,6 +285,8 @@ mod tests {
     use super::*;
     use crate::ids::{ClusterId, Offset, PartitionId, Term};
     use crate::membership::command::{NodeAddress, Standing};
+    use crate::membership::protection::{AuditRecord, JoinToken};
+    use crate::secret::SecretHash;
     use std::collections::BTreeMap;
 
     fn address(name: &str) -> NodeAddress {
@@ -306,6 +343,38 @@ mod tests {
         assert_eq!(raised.encode()[20..], [&bytes[20..], &[2, 1, 1, b's']].concat());
         assert_eq!(Stored::decode(&raised.encode()).unwrap(), raised);
         assert!(file::decode::<Stored>(KIND, &raised.encode()).is_err(), "an old build refuses it");
+    }
+
+    #[test]
+    fn bytes_of_the_third_level_are_the_golden_ones() {
+        let mut state = State::default();
+        commands().into_iter().for_each(|(_, command)| _ = state.apply(command));
+        state.slots.truncate(4);
+        let (hash, token) = (SecretHash::of(b"token"), JoinToken { expires_ms: 9, uses: 2 });
+        let (who, from, what, outcome) = ("w".to_owned(), "f".to_owned(), "x".to_owned(), Some("done".to_owned()));
+        let commands = [
+            Command::ChangeKeys { base: 0, keys: Bytes::from_static(b"k") },
+            Command::Encrypt { certified: [(NodeId(2), "c".to_owned())].into(), invitations: vec![(hash, token)] },
+            Command::AddToken { hash, token, now_ms: 1 },
+            Command::AddCertifiedNode { entry: 5, node: address("d"), name: "d".into(), tokens: vec![hash], now_ms: 2 },
+            Command::RevokeTokens(vec![hash]),
+            Command::Audit(AuditRecord { id: 4, at_ms: 3, who, from, node: NodeId(2), what, outcome }),
+        ];
+        let mut lines = String::new();
+        for command in commands {
+            lines += &format!("{}\n", hex(&encode_command(&command)));
+            assert_ne!(state.apply(command), Outcome::Refused);
+        }
+        assert_eq!(state.apply(Command::AddNode { entry: 6, node: address("e") }), Outcome::Refused);
+        let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
+        let stored = Stored { position, membership: Bytes::new(), state, node: NodeId(2) };
+        lines += &format!("{}\n", hex(&stored.encode()));
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/metadata.v3");
+        if std::env::var_os("UPDATE_GOLDEN").is_some() {
+            std::fs::write(path, &lines).unwrap();
+        }
+        assert_eq!(lines, std::fs::read_to_string(path).unwrap());
+        assert_eq!(Stored::decode(&stored.encode()).unwrap(), stored);
     }
 
     fn hex(bytes: &[u8]) -> String {

@@ -6,8 +6,10 @@
 //! - a placement names only nodes that have not left, each at most once per partition, at least one.
 
 use super::command::{Command, NodeAddress, Outcome, Standing};
+use super::protection::Protection;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use crate::ids::{ClusterId, NodeId, PartitionId};
+use crate::secret::SecretHash;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +34,9 @@ pub struct State {
     /// Not in the first layout of the state, which old nodes read. [`super::machine`] stores it beside that.
     #[serde(skip)]
     pub features: Features,
+    /// Nor is this.
+    #[serde(skip)]
+    pub protection: Protection,
 }
 
 /// The feature level, and what came with the second one.
@@ -81,6 +86,7 @@ impl State {
                 let info = ClusterInfo { id: cluster, settings, replication_factor };
                 self.create(info, partitions, node)
             }
+            Command::AddNode { .. } if self.protection.is_encrypted() => Outcome::Refused,
             Command::AddNode { entry, node } => self.add_node(entry, node),
             Command::UpdateNode { id, node } => match self.nodes.get_mut(&id) {
                 Some(known) if known.standing != Standing::Left => {
@@ -98,6 +104,38 @@ impl State {
                 Outcome::Done
             }
             Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
+            Command::ChangeKeys { base, keys } => {
+                self.protection.change_keys(base, keys).map_or(Outcome::Refused, Outcome::Revision)
+            }
+            Command::Encrypt { certified, .. }
+                if self.protection.is_encrypted() || self.members().iter().any(|id| !certified.contains_key(id)) =>
+            {
+                Outcome::Refused
+            }
+            Command::Encrypt { certified, invitations } => {
+                self.protection.certified = certified;
+                self.protection.tokens.extend(invitations);
+                Outcome::Done
+            }
+            Command::AddToken { hash, token, now_ms } => {
+                if self.protection.add_token(hash, token, now_ms) {
+                    Outcome::Done
+                } else {
+                    Outcome::Refused
+                }
+            }
+            Command::RevokeTokens(hashes) => {
+                let tokens = self.protection.tokens.iter_mut();
+                tokens.filter(|(hash, _)| hashes.contains(hash)).for_each(|(_, token)| token.uses = 0);
+                Outcome::Done
+            }
+            Command::AddCertifiedNode { entry, node, name, tokens, now_ms } => {
+                self.add_certified_node(entry, node, name, &tokens, now_ms)
+            }
+            Command::Audit(record) => {
+                self.protection.record(record);
+                Outcome::Done
+            }
         }
     }
 
@@ -156,6 +194,25 @@ impl State {
         let id = NodeId(last + 1);
         self.nodes.insert(id, Node { address, entry, standing: Standing::Active });
         Outcome::Node(id)
+    }
+
+    fn add_certified_node(
+        &mut self,
+        entry: u128,
+        address: NodeAddress,
+        name: String,
+        tokens: &[SecretHash],
+        now_ms: u64,
+    ) -> Outcome {
+        let is_let_in = match self.nodes.iter().find(|(_, node)| node.entry == entry) {
+            Some((id, _)) => self.protection.certified.get(id) == Some(&name),
+            None => self.protection.is_encrypted() && self.protection.use_token(tokens, now_ms),
+        };
+        let outcome = if is_let_in { self.add_node(entry, address) } else { Outcome::Refused };
+        if let Outcome::Node(id) = outcome {
+            self.protection.certified.insert(id, name);
+        }
+        outcome
     }
 
     fn remove_node(&mut self, id: NodeId) -> Outcome {

@@ -10,23 +10,25 @@
 //! only the caller knows whether that does harm.
 
 use super::calls::{CallLimits, Calls};
+use super::dial::{DialError, Dialled, Dialler};
 use super::frame::{FailureReason, Frame, FrameError, FrameType, Payload, bytes_of};
-use super::handshake::{Hello, IncarnationFrame, Welcome, greet, tell_incarnation};
+use super::handshake::{Hello, IncarnationFrame, Welcome, tell_incarnation};
 use super::heard::Heard;
-use super::message::{CallError, IncarnationRefusal, IncarnationWatch, Lane, Pending, Request, Response};
+use super::message::{CallError, Identity, IncarnationRefusal, IncarnationWatch, Lane, Pending, Request, Response};
 use super::reader::{FrameReader, ReadError, Received};
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
-use crate::environment::{Backoff, Stream, lock};
+use crate::environment::{Backoff, lock};
 use crate::ids::NodeId;
+use crate::listener::Encryption;
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 /// All calls from this node to one peer on one lane.
 pub(super) struct Connection {
@@ -80,14 +82,12 @@ enum End {
     Stalled,
     #[error("its address is not known")]
     NoAddress,
-    #[error("connecting failed")]
-    Connect(#[source] io::Error),
-    #[error("the handshake failed")]
-    Handshake(#[source] ReadError),
-    #[error("{0}")]
-    Refused(String),
+    #[error(transparent)]
+    Dial(#[from] DialError),
     #[error("another process took the node's place")]
     Over,
+    #[error("it has to show its certificate from now on")]
+    Barred,
     #[error("reading failed")]
     Read(#[from] ReadError),
     #[error("writing failed")]
@@ -165,9 +165,6 @@ impl Connection {
     }
 }
 
-/// A connection to a node that has said who it is, and what ends it when that node's incarnation is over.
-type Opened = (FrameReader<ReadHalf<Box<dyn Stream>>>, WriteHalf<Box<dyn Stream>>, Option<IncarnationWatch>);
-
 /// One attempt to connect, and the connection that results. If it is dropped, as when its task is aborted, it still fails all
 /// calls.
 struct Run {
@@ -196,33 +193,29 @@ impl Run {
     async fn talk(&self) -> Result<Infallible, End> {
         let Connection { shared, to, .. } = &*self.connection;
         if !shared.handler.may_connect(*to) {
-            return Err(End::Connect(io::Error::other("this node is still starting")));
+            return Err(DialError::Connect(io::Error::other("this node is still starting")).into());
         }
         let address = shared.directory.address(*to).ok_or(End::NoAddress)?;
-        let (reader, writer, link) =
+        let (Dialled { reader, writer, welcome, encryption }, link) =
             self.open(&address).await.inspect_err(|_| shared.directory.note_unreachable(*to, &address))?;
         self.connected();
         // In random order, so that neither direction can starve the other.
         tokio::select! {
             end = self.receive(reader) => end,
-            end = self.transmit(writer) => end,
+            end = self.transmit(writer, welcome.identity, &encryption) => end,
             () = until_over(link) => Err(End::Over),
         }
     }
 
-    /// Connects, and makes sure that the node is there.
-    async fn open(&self, address: &str) -> Result<Opened, End> {
+    /// Connects, and makes sure that the node is there. Also returns what ends the connection when that node's incarnation is over.
+    async fn open(&self, address: &str) -> Result<(Dialled, Option<IncarnationWatch>), End> {
         let Connection { shared, to, lane, .. } = &*self.connection;
-        let (reader, mut writer) = tokio::io::split(self.connect(address).await?);
-        let mut reader = FrameReader::new(reader, &shared.limits, &shared.buffers);
+        let Shared { environment, gate, limits, buffers, counters, .. } = &**shared;
         let hello = Hello::node(shared.identity, *to, *lane, shared.handler.incarnation().is_some());
-        let greeting = greet(&mut reader, &mut writer, &hello, &shared.limits, &shared.counters);
-        let welcome = greeting.await.map_err(End::Handshake)?;
-        if let Some(reason) = welcome.refusal(&hello) {
-            return Err(End::Refused(reason));
-        }
-        let link = self.admit_incarnation(&welcome, &mut reader, &mut writer).await?;
-        Ok((reader, writer, link))
+        let dialler = Dialler { environment, gate, limits, buffers, counters };
+        let mut dialled = dialler.dial(address, &hello).await?;
+        let link = self.admit_incarnation(&dialled.welcome, &mut dialled.reader, &mut dialled.writer).await?;
+        Ok((dialled, link))
     }
 
     /// Exchanges incarnations, if both nodes can. Returns what ends the connection when the other node's incarnation is over.
@@ -231,9 +224,9 @@ impl Run {
         welcome: &Welcome,
         reader: &mut FrameReader<R>,
         writer: &mut W,
-    ) -> Result<Option<IncarnationWatch>, End> {
+    ) -> Result<Option<IncarnationWatch>, DialError> {
         let Connection { shared, to, .. } = &*self.connection;
-        let refused = |why: IncarnationRefusal| End::Refused(format!("it is not taken for node {to}: {why}"));
+        let refused = |why: IncarnationRefusal| DialError::Refused(format!("it is not taken for node {to}: {why}"));
         let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else {
             return if shared.handler.expects_incarnation(*to) {
                 Err(refused(IncarnationRefusal::Older))
@@ -243,7 +236,7 @@ impl Run {
         };
         let said = tell_incarnation(reader, writer, own.clone(), &shared.limits, &shared.counters)
             .await
-            .map_err(End::Handshake)?;
+            .map_err(DialError::Handshake)?;
         // The other node is told, too: an old copy may not know of this one, and never call it. What a stale node says does not count.
         let met = shared.admit_incarnation(*to, said.incarnation, None);
         let verdict =
@@ -252,19 +245,12 @@ impl Run {
         let link = met.map_err(refused)?;
         if let Some(why) = said.refusal {
             shared.handler.on_refused(*to, why);
-            return Err(End::Refused(format!(
+            return Err(DialError::Refused(format!(
                 "it does not take this process for node {}: {why}",
                 shared.identity.node
             )));
         }
-        written.map(|()| link).map_err(|error| End::Handshake(error.into()))
-    }
-
-    async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, End> {
-        let shared = &self.connection.shared;
-        let connect = shared.environment.network.connect(address);
-        let connected = timeout(shared.limits.connect_timeout, connect).await;
-        connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(End::Connect)
+        written.map(|()| link).map_err(|error| DialError::Handshake(error.into()))
     }
 
     fn connected(&self) {
@@ -309,7 +295,12 @@ impl Run {
         Ok(())
     }
 
-    async fn transmit<W: AsyncWrite + Unpin>(&self, mut writer: W) -> Result<Infallible, End> {
+    async fn transmit<W: AsyncWrite + Unpin>(
+        &self,
+        mut writer: W,
+        peer: Identity,
+        encryption: &Encryption,
+    ) -> Result<Infallible, End> {
         let Connection { shared, queued, .. } = &*self.connection;
         loop {
             let frames = self.connection.state().calls.take(shared.limits.write_bytes_max);
@@ -319,6 +310,7 @@ impl Run {
                 yield_now().await;
                 continue;
             }
+            shared.gate.check(Some(peer), encryption).map_err(|_| End::Barred)?;
             let bytes = frames.iter().map(Frame::len).sum();
             let write = write_frames(&mut writer, frames, shared.limits.stall_timeout, &shared.counters);
             write.await.map_err(End::Write)?;
@@ -369,7 +361,7 @@ impl Run {
         let reason: Arc<str> = with_sources(end).into();
         let why = match end {
             End::Stopped => CallError::Stopped,
-            End::Refused(_) => CallError::Refused { peer: name.clone(), reason: reason.clone() },
+            End::Dial(DialError::Refused(_)) => CallError::Refused { peer: name.clone(), reason: reason.clone() },
             _ => CallError::Unreachable { peer: name.clone(), reason: reason.clone() },
         };
         let lost = match end {
@@ -390,7 +382,8 @@ impl Run {
         let is_news = state.logged.as_ref() != Some(&reason);
         state.logged = Some(reason.clone());
         drop(state);
-        if matches!(end, End::Read(ReadError::Malformed(_)) | End::Handshake(ReadError::Malformed(_))) {
+        if matches!(end, End::Read(ReadError::Malformed(_)) | End::Dial(DialError::Handshake(ReadError::Malformed(_))))
+        {
             shared.counters.frames_malformed.add(1);
         }
         if is_news {

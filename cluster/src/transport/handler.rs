@@ -3,6 +3,7 @@
 use super::message::{Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reply::Reply;
 use crate::ids::{ClusterId, NodeId};
+use crate::tls::Certificate;
 use std::time::Duration;
 
 /// Knows where nodes listen.
@@ -19,6 +20,11 @@ pub trait Handler: Send + Sync + 'static {
     /// Takes one request. Called in the order of arrival on a connection, and by several connections at once. Must not block:
     /// answer at once, queue, or spawn a task. Answers may be given in any order.
     fn accept(&self, from: Peer, request: Request, reply: Reply);
+
+    /// Takes a stranger's request instead of [`Handler::accept`], with the certificate that it has shown.
+    fn accept_stranger(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
+        self.accept(Peer::Stranger, request, reply);
+    }
 
     /// Whether a connection to or from this node may be made now. Strangers are served regardless.
     fn may_connect(&self, _node: NodeId) -> bool {
@@ -52,6 +58,9 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Called when a node of another cluster took this one for a node of its own, and was refused.
     fn refused(&self, _cluster: ClusterId) {}
+
+    /// Called when what seems to be a node was turned away for speaking TLS, for not speaking it, or for its certificate.
+    fn turned_away(&self) {}
 
     /// Whether requests of this kind are accepted from strangers, that is without a node's identity. By default none is.
     fn serves_strangers(&self, _kind: u8) -> bool {

@@ -3,7 +3,7 @@
 //! The side that connects sends a hello: its cluster, its node id, the node that it wants to reach, and the lane. The other side
 //! answers with its own identity and a verdict. Both sides check both: a node of another cluster, or a wrong node (a reused
 //! address, a copied data directory), could otherwise vote and acknowledge entries in the name of another one. The ids are claims,
-//! not proofs: anyone who reaches the port can send them.
+//! which only a certificate proves (`gate`).
 //!
 //! Hello, the header of a frame of type 1 (its body is empty):
 //!
@@ -22,7 +22,7 @@
 //! | offset | size | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 1 | version | the version to be spoken from here on |
-//! | 1 | 1 | verdict | 0 welcome, 1 other cluster, 2 other node, 3 same node, 4 too many connections |
+//! | 1 | 1 | verdict | 0 welcome, 1 other cluster, 2 other node, 3 same node, 4 too many connections, 5 needs TLS, 6 wrong certificate |
 //! | 2 | 6 | reserved | 0 |
 //! | 8 | 8 | node | the answerer's node id |
 //! | 16 | 16 | cluster | the answerer's cluster id |
@@ -79,6 +79,8 @@ pub(super) enum Verdict {
     OtherNode,
     SameNode,
     TooManyConnections,
+    NeedsTls,
+    WrongCertificate,
 }
 
 /// The handshake frame with the sender's incarnation, and its verdict on the receiver's.
@@ -183,6 +185,14 @@ impl Hello {
         }
     }
 
+    /// Who the sender says it is; `None` for a stranger.
+    pub(super) fn claim(&self) -> Option<Identity> {
+        match self {
+            Hello::Node { identity, .. } => Some(*identity),
+            Hello::Stranger { .. } => None,
+        }
+    }
+
     /// Whether a node with the identity `own` accepts the sender.
     pub(super) fn verdict(&self, own: Identity) -> Verdict {
         match *self {
@@ -245,13 +255,16 @@ impl Welcome {
             Hello::Node { identity, to, .. } => (identity, to),
             Hello::Stranger { .. } => (self.identity, node),
         };
-        if cluster != meant.cluster {
-            return Some(format!("it belongs to cluster {cluster}, this node to cluster {}", meant.cluster));
-        }
-        if node != to {
-            return Some(format!("it is node {node}, meant was node {to}"));
-        }
         match self.verdict {
+            // With these two it has not said who it is.
+            Verdict::NeedsTls => {
+                Some("it talks by TLS only: this node needs --cluster-ca and a certificate".to_owned())
+            }
+            Verdict::WrongCertificate => Some("it expects another certificate of this node".to_owned()),
+            _ if cluster != meant.cluster => {
+                Some(format!("it belongs to cluster {cluster}, this node to cluster {}", meant.cluster))
+            }
+            _ if node != to => Some(format!("it is node {node}, meant was node {to}")),
             Verdict::Welcome => None,
             Verdict::OtherCluster => Some("it takes this node for one of another cluster".to_owned()),
             Verdict::OtherNode => Some(format!("it does not answer as node {to}")),
@@ -292,8 +305,15 @@ impl IncarnationFrame {
 }
 
 impl Verdict {
-    const ALL: [Verdict; 5] =
-        [Verdict::Welcome, Verdict::OtherCluster, Verdict::OtherNode, Verdict::SameNode, Verdict::TooManyConnections];
+    const ALL: [Verdict; 7] = [
+        Verdict::Welcome,
+        Verdict::OtherCluster,
+        Verdict::OtherNode,
+        Verdict::SameNode,
+        Verdict::TooManyConnections,
+        Verdict::NeedsTls,
+        Verdict::WrongCertificate,
+    ];
 
     fn code(self) -> u8 {
         self as u8

@@ -2,7 +2,7 @@
 //!
 //! What it promises:
 //! - Requests to one peer on one lane arrive in the order of [`Transport::send`], at most once, complete and unaltered, and only at
-//!   the intended node of this cluster (if what nodes say about themselves is true).
+//!   the intended node of this cluster (without certificates: if what nodes say about themselves is true).
 //! - Each call ends: with an answer, or with an error at its deadline at the latest. [`CallError::may_have_arrived`] says whether a
 //!   failed call may have had an effect. Nothing is sent again by itself.
 //! - All that it holds is bounded by [`Limits`]. Callers over a bound are refused at once; from peers over a bound it stops reading
@@ -14,7 +14,9 @@
 
 mod calls;
 mod connection;
+mod dial;
 mod frame;
+mod gate;
 mod handler;
 mod handshake;
 mod heard;
@@ -31,6 +33,7 @@ mod tests;
 mod writer;
 
 pub use frame::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
+pub use gate::{Gate, Roster};
 pub use handler::{Directory, Handler};
 pub use limits::Limits;
 pub use message::{
@@ -39,7 +42,7 @@ pub use message::{
 };
 pub use reply::Reply;
 pub use stats::TransportStats;
-pub use stranger::call_stranger;
+pub use stranger::{call_stranger, try_certificates};
 
 use crate::environment::{Environment, Listener, lock};
 use crate::ids::NodeId;
@@ -71,6 +74,7 @@ impl Transport {
         environment: &Environment,
         identity: Identity,
         listener: Arc<dyn Listener>,
+        gate: Gate,
         directory: Arc<dyn Directory>,
         handler: Arc<dyn Handler>,
         limits: Limits,
@@ -79,6 +83,7 @@ impl Transport {
         let shared = Arc::new(Shared {
             environment: environment.clone(),
             identity,
+            gate,
             directory,
             handler,
             buffers: Buffers::new(limits.receive_buffers_bytes_max),
@@ -89,14 +94,18 @@ impl Transport {
             stop: watch::Sender::new(false),
             numbers: AtomicU64::new(0),
         });
-        let server = Server::new(shared.clone());
-        environment.tasks.spawn("transport-listen", server.listen(listener));
+        environment.tasks.spawn("transport-listen", Server::listen(shared.clone(), listener));
         Transport { shared, connections: Arc::default() }
     }
 
     /// This node's identity, as it tells other nodes.
     pub fn identity(&self) -> Identity {
         self.shared.identity
+    }
+
+    /// Who may speak to this node.
+    pub fn gate(&self) -> &Gate {
+        &self.shared.gate
     }
 
     /// Sends a request: when this returns, it is queued after all that were sent to this peer on this lane before. The outcome is

@@ -1,4 +1,4 @@
-//! The side that answers: accepts connections, checks who connects, gives their requests to the handler and writes the answers.
+//! The side that answers: checks who connects, gives their requests to the handler and writes the answers.
 //!
 //! Each connection has one task for reading and writing. It stops reading while too many of the peer's requests are unanswered; the
 //! peer's socket then fills up and slows it down.
@@ -6,24 +6,24 @@
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
 use super::handshake::{Hello, IncarnationFrame, Verdict, Welcome, expect_hello, expect_incarnation};
 use super::heard::Heard;
-use super::message::{IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
+use super::message::{Identity, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reader::{FrameReader, ReadError, Received};
 use super::reply::Outbox;
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
-use crate::environment::{Listener, Stream, lock};
-use crate::ids::NodeId;
+use crate::environment::{Listener, lock};
+use crate::ids::{ClusterId, NodeId};
+use crate::listener::{Connection, Dropped, Encryption, Port, Protocol};
+use crate::tls;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, WriteHalf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-/// Wait after a failed accept. Usually there is no file descriptor left, until something else is closed.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Least time between log lines about connections without an identity: anyone can cause them.
 const NOISE_PAUSE: Duration = Duration::from_secs(1);
 /// Most refusals that are remembered, so that each is logged once.
@@ -37,8 +37,6 @@ pub(super) struct Server {
     shared: Arc<Shared>,
     /// One permit for each connection of a node.
     connections: Arc<Semaphore>,
-    /// One permit for each other connection.
-    strangers: Arc<Semaphore>,
     current: Mutex<Current>,
     logged: Mutex<Logged>,
 }
@@ -60,69 +58,74 @@ enum End {
     Replaced,
     #[error("another process took the node's place")]
     Over,
+    #[error("the gate does not let it pass any more: {0:?}")]
+    Barred(Verdict),
 }
 
-impl Server {
-    pub(super) fn new(shared: Arc<Shared>) -> Arc<Server> {
-        let connections = Arc::new(Semaphore::new(shared.limits.connections_max));
-        let strangers = Arc::new(Semaphore::new(shared.limits.strangers_max));
-        Arc::new(Server { shared, connections, strangers, current: Mutex::default(), logged: Mutex::default() })
-    }
-
-    /// Accepts connections until the transport stops.
-    pub(super) async fn listen(self: Arc<Self>, listener: Arc<dyn Listener>) {
+impl Protocol for Server {
+    async fn serve(self: Arc<Self>, connection: Connection) {
         let mut stopped = self.shared.stopped();
-        loop {
-            let accepted = tokio::select! {
-                biased;
-                _ = stopped.wait_for(|is_stopped| *is_stopped) => return,
-                accepted = listener.accept() => accepted,
-            };
-            match accepted {
-                Ok((stream, address)) => self.take_in(stream, address),
-                Err(error) => {
-                    self.noise("-", &error.to_string());
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            }
+        tokio::select! {
+            biased;
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+            () = self.talk(connection) => {}
         }
     }
 
-    fn take_in(self: &Arc<Self>, stream: Box<dyn Stream>, address: String) {
-        let Ok(permit) = self.strangers.clone().try_acquire_owned() else {
+    fn dropped(&self, address: &str, why: &Dropped) {
+        if !matches!(why, Dropped::Accept(_)) {
             self.shared.counters.connections_refused.add(1);
-            self.noise(&address, "too many connections that have not said who they are");
-            return;
+        }
+        // Not for a probe of the port, which only connects.
+        if matches!(why, Dropped::Handshake(error) if error.kind() == io::ErrorKind::InvalidData) {
+            self.shared.handler.turned_away();
+        }
+        self.noise(address, &why.to_string());
+    }
+}
+
+impl Server {
+    /// Accepts connections until the transport stops. The port's places are for those that have not said which node they are.
+    pub(super) async fn listen(shared: Arc<Shared>, listener: Arc<dyn Listener>) {
+        let port = Port {
+            listener,
+            tls: shared.gate.tls().cloned(),
+            places: Arc::new(Semaphore::new(shared.limits.strangers_max)),
+            refusals_max: 0,
+            handshake_timeout: shared.limits.handshake_timeout,
+            write_stall_timeout: shared.limits.stall_timeout,
+            stopped: shared.stopped(),
         };
-        let server = self.clone();
-        self.shared.environment.tasks.spawn("transport-server", async move {
-            let mut stopped = server.shared.stopped();
-            tokio::select! {
-                biased;
-                _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
-                () = server.serve(stream, &address, permit) => {}
-            }
-        });
+        let (tasks, connections) = (shared.environment.tasks.clone(), Semaphore::new(shared.limits.connections_max));
+        let server =
+            Server { shared, connections: Arc::new(connections), current: Mutex::default(), logged: Mutex::default() };
+        port.run(tasks, "transport-server", Arc::new(server)).await;
     }
 
     /// Serves a connection from the handshake to its end.
-    async fn serve(&self, stream: Box<dyn Stream>, address: &str, stranger: OwnedSemaphorePermit) {
+    async fn talk(&self, connection: Connection) {
+        let Connection { stream, address, encryption, place: stranger, .. } = connection;
+        let (address, encryption) = (&address, &encryption);
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, &self.shared.limits, &self.shared.buffers);
         let hello = match expect_hello(&mut reader, &self.shared.limits, &self.shared.counters).await {
             Ok(hello) => hello,
+            Err(ReadError::Malformed(FrameError::Version(tls::HANDSHAKE))) => {
+                self.shared.handler.turned_away();
+                return self.noise(address, "it speaks TLS, and this node has no --cluster-ca yet");
+            }
             Err(error) => {
                 self.count(&error);
                 return self.noise(address, &with_sources(&error));
             }
         };
-        let Some(node) = self.admit(&hello, address, &mut writer).await else { return };
+        let Some(node) = self.admit(&hello, encryption, address, &mut writer).await else { return };
         let Some(link) = self.admit_incarnation(&hello, address, &mut reader, &mut writer).await else { return };
         let peer = hello.peer();
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
                 drop(stranger);
-                let end = self.serve_node(identity.node, lane, link, reader, writer).await;
+                let end = self.serve_node(identity, encryption, lane, link, reader, writer).await;
                 drop(permit);
                 end
             }
@@ -130,21 +133,29 @@ impl Server {
                 let limits = self.shared.limits.of_strangers();
                 let idle = self.shared.limits.handshake_timeout;
                 let heard = self.shared.heard.nobody();
-                self.exchange(Channel { peer, heard, limits, idle }, reader, writer).await
+                self.exchange(Channel { claim: None, encryption, heard, limits, idle }, reader, writer).await
             }
         };
         self.log_end(peer, address, &end);
     }
 
     /// Answers a hello. `None` if the connection is refused, otherwise the permit of a node's connection.
-    async fn admit(
+    async fn admit<W: AsyncWrite + Unpin>(
         &self,
         hello: &Hello,
+        encryption: &Encryption,
         address: &str,
-        writer: &mut WriteHalf<Box<dyn Stream>>,
+        writer: &mut W,
     ) -> Option<Option<OwnedSemaphorePermit>> {
-        let Shared { identity, limits, counters, handler, .. } = &*self.shared;
-        let mut verdict = hello.verdict(*identity);
+        let Shared { identity, gate, limits, counters, handler, .. } = &*self.shared;
+        // Who does not pass the gate is not told who is here.
+        let (mut verdict, identity) = match gate.check(hello.claim(), encryption) {
+            Ok(()) => (hello.verdict(*identity), *identity),
+            Err(verdict) => (verdict, Identity { cluster: ClusterId(0), node: NodeId(0) }),
+        };
+        if let (Verdict::NeedsTls | Verdict::WrongCertificate, Hello::Node { .. }) = (verdict, hello) {
+            handler.turned_away();
+        }
         if let (Verdict::OtherCluster, Hello::Node { identity, .. }) = (verdict, hello) {
             handler.refused(identity.cluster);
         }
@@ -161,7 +172,7 @@ impl Server {
             }
         }
         let version = hello.common_version(handler.incarnation().is_some());
-        let welcome = Welcome::new(version, verdict, *identity).frame();
+        let welcome = Welcome::new(version, verdict, identity).frame();
         let written = write_frames(writer, vec![welcome], limits.handshake_timeout, counters).await;
         if verdict != Verdict::Welcome {
             counters.connections_refused.add(1);
@@ -221,13 +232,14 @@ impl Server {
 
     async fn serve_node<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
-        node: NodeId,
+        identity: Identity,
+        encryption: &Encryption,
         lane: Lane,
         link: Option<IncarnationWatch>,
         reader: FrameReader<R>,
         writer: W,
     ) -> End {
-        let number = self.shared.next_number();
+        let (node, number) = (identity.node, self.shared.next_number());
         let (replace, replaced) = oneshot::channel();
         // This drops the sender of an older connection and so ends that: its peer has given it up, even if that was not noticed
         // here.
@@ -240,7 +252,7 @@ impl Server {
             biased;
             _ = replaced => End::Replaced,
             () = until_over(link) => End::Over,
-            end = self.exchange(Channel { peer: Peer::Node(node), heard, limits, idle }, reader, writer) => end,
+            end = self.exchange(Channel { claim: Some(identity), encryption, heard, limits, idle }, reader, writer) => end,
         };
         let mut current = self.current();
         if current.get(&(node, lane)).is_some_and(|(newest, _)| *newest == number) {
@@ -251,7 +263,7 @@ impl Server {
 
     async fn exchange<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         &self,
-        channel: Channel,
+        channel: Channel<'_>,
         reader: FrameReader<R>,
         writer: W,
     ) -> End {
@@ -269,7 +281,7 @@ impl Server {
 
     async fn receive<R: AsyncRead + Unpin>(
         &self,
-        channel: Channel,
+        channel: Channel<'_>,
         mut reader: FrameReader<R>,
         outbox: &Arc<Outbox>,
     ) -> Result<Infallible, End> {
@@ -281,23 +293,26 @@ impl Server {
                 received => received?,
             };
             self.shared.counters.bytes_in.add(received.len());
+            self.shared.gate.check(channel.claim, channel.encryption).map_err(End::Barred)?;
             channel.heard.now();
-            self.dispatch(channel.peer, received, outbox).map_err(ReadError::from)?;
+            self.dispatch(&channel, received, outbox).map_err(ReadError::from)?;
         }
     }
 
-    fn dispatch(&self, peer: Peer, received: Received, outbox: &Arc<Outbox>) -> Result<(), FrameError> {
+    fn dispatch(&self, channel: &Channel<'_>, received: Received, outbox: &Arc<Outbox>) -> Result<(), FrameError> {
         let FrameType::Request(kind) = received.prelude.frame else {
             return Err(FrameError::Unexpected(received.prelude.frame));
         };
         self.shared.counters.requests.add(1);
         let reply = outbox.open(received.prelude.id, received.len());
-        if peer == Peer::Stranger && !self.shared.handler.serves_strangers(kind) {
-            reply.refuse_stranger();
-            return Ok(());
+        let (group, header, handler) = (received.prelude.group, received.header.clone(), &self.shared.handler);
+        let request = Request { kind, group, header, body: received.body() };
+        match (channel.claim, channel.encryption) {
+            (Some(identity), _) => handler.accept(Peer::Node(identity.node), request, reply),
+            (None, _) if !handler.serves_strangers(kind) => reply.refuse_stranger(),
+            (None, Encryption::Tls(certificate)) => handler.accept_stranger(certificate.as_ref(), request, reply),
+            (None, Encryption::Plain) => handler.accept_stranger(None, request, reply),
         }
-        let (group, header) = (received.prelude.group, received.header.clone());
-        self.shared.handler.accept(peer, Request { kind, group, header, body: received.body() }, reply);
         Ok(())
     }
 
@@ -364,8 +379,10 @@ impl Server {
 }
 
 /// Who is at the other end of a connection, and its limits.
-struct Channel {
-    peer: Peer,
+struct Channel<'a> {
+    /// `None` for a stranger.
+    claim: Option<Identity>,
+    encryption: &'a Encryption,
     heard: Heard,
     limits: FrameLimits,
     idle: Duration,

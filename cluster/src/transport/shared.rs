@@ -1,5 +1,6 @@
 //! What all connections of a node share.
 
+use super::gate::Gate;
 use super::handler::{Directory, Handler};
 use super::heard::HeardNodes;
 use super::limits::Limits;
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 pub(super) struct Shared {
     pub environment: Environment,
     pub identity: Identity,
+    pub gate: Gate,
     pub directory: Arc<dyn Directory>,
     pub handler: Arc<dyn Handler>,
     pub limits: Limits,

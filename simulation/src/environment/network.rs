@@ -12,12 +12,13 @@ use turmoil::net::{TcpListener, TcpStream};
 /// The network of one machine. Addresses are `host:port` with the machine's name.
 pub struct SimulatedNetwork {
     machine: String,
+    has_tls: bool,
 }
 
 impl SimulatedNetwork {
-    /// The network as `machine` sees it.
-    pub fn new(machine: &str) -> SimulatedNetwork {
-        SimulatedNetwork { machine: machine.to_owned() }
+    /// The network as `machine` sees it. If the run `has_tls`, only lengths are traced: a handshake's random numbers are not seeded.
+    pub fn new(machine: &str, has_tls: bool) -> SimulatedNetwork {
+        SimulatedNetwork { machine: machine.to_owned(), has_tls }
     }
 }
 
@@ -26,12 +27,12 @@ impl Network for SimulatedNetwork {
     async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
         let (_, port) = parts(address)?;
         let listener = TcpListener::bind(("0.0.0.0", port)).await?;
-        Ok(Box::new(Listening { machine: self.machine.clone(), port, listener }))
+        Ok(Box::new(Listening { machine: self.machine.clone(), port, listener, has_tls: self.has_tls }))
     }
 
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
         let stream = TcpStream::connect(parts(address)?).await?;
-        Ok(Box::new(TracedStream { place: format!("{}->{address}", self.machine), stream }))
+        Ok(Box::new(TracedStream { place: format!("{}->{address}", self.machine), stream, has_tls: self.has_tls }))
     }
 }
 
@@ -44,6 +45,7 @@ struct Listening {
     machine: String,
     port: u16,
     listener: TcpListener,
+    has_tls: bool,
 }
 
 #[async_trait]
@@ -52,7 +54,7 @@ impl Listener for Listening {
         let (stream, peer) = self.listener.accept().await?;
         let peer = turmoil::reverse_lookup(peer.ip()).unwrap_or_else(|| peer.to_string());
         let place = format!("{}->{peer}", self.machine);
-        Ok((Box::new(TracedStream { place, stream }), peer))
+        Ok((Box::new(TracedStream { place, stream, has_tls: self.has_tls }), peer))
     }
 
     fn local_address(&self) -> io::Result<String> {
@@ -63,6 +65,7 @@ impl Listener for Listening {
 struct TracedStream {
     place: String,
     stream: TcpStream,
+    has_tls: bool,
 }
 
 impl AsyncRead for TracedStream {
@@ -76,7 +79,8 @@ impl AsyncWrite for TracedStream {
         let this = self.get_mut();
         let written = Pin::new(&mut this.stream).poll_write(cx, bytes);
         if let Poll::Ready(Ok(count)) = &written {
-            trace::bytes(&this.place, &bytes[..*count]);
+            let length = count.to_le_bytes();
+            trace::bytes(&this.place, if this.has_tls { &length } else { &bytes[..*count] });
         }
         written
     }

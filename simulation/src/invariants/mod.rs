@@ -7,6 +7,7 @@ mod counted_once;
 mod erased;
 mod exact;
 mod fresh_reads;
+mod kept_out;
 mod leader_complete;
 mod led_once;
 mod log_matching;
@@ -25,6 +26,7 @@ pub use conserved::conserved;
 pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
+pub use kept_out::kept_out;
 pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
 pub use serves_again::serves_again;
@@ -43,6 +45,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("monotone", "docs/guarantees.md, Reads; docs/architecture.md, The one invariant"),
     ("receipts-stable", "docs/guarantees.md, Exactly once"),
     ("erased-exactly", "docs/erase.md"),
+    ("kept-out", "docs/security.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),
     ("led-once", "Raft, section 5.2"),

@@ -6,6 +6,7 @@ mod draw;
 mod members;
 mod network;
 mod processes;
+mod security;
 mod time;
 
 use crate::schedule::{Plan, swarm};
@@ -215,6 +216,21 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "follower-away",
         about: "a node is away until the log is purged and it needs a snapshot",
         plan: members::follower_away,
+    },
+    Scenario {
+        name: "keys-under-fire",
+        about: "keys with scopes and quotas are created, used and removed while leaders are killed and cut off",
+        plan: security::keys_under_fire,
+    },
+    Scenario {
+        name: "turning-tls-on",
+        about: "one node after the other is restarted with a certificate, and writes go on; then one has a stranger's",
+        plan: security::turning_tls_on,
+    },
+    Scenario {
+        name: "bad-certificates",
+        about: "a leader has an expired certificate, then a stranger's: it takes no part until it gets a good one",
+        plan: security::bad_certificates,
     },
     Scenario {
         name: "lone-node",

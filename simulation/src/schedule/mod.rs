@@ -60,6 +60,9 @@ pub struct Load {
     /// Whether one more client erases apps of its own and changes their retention, unless entries are poisoned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub erases: bool,
+    /// Whether requests need a key, and one more client creates keys, sends with them and removes them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keys: bool,
     /// Longest pause of a client between two requests, in ms; the shortest is a twentieth of it.
     pub pause_ms: u64,
     /// Limit for the events of a request.
@@ -94,6 +97,9 @@ pub struct Conditions {
     /// How long a node that starts again waits to hear from all others, in ms; 0: not at all.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub wait_for_all_ms: u64,
+    /// Whether nodes have certificates for each other from the beginning.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub certificates: bool,
 }
 
 impl Conditions {
@@ -199,6 +205,10 @@ pub enum Fault {
     FlipBit { who: Who, place: Place, draw: u64, down_ms: u64 },
     /// A node's wall clock is off by so much more.
     ClockJump { who: Who, by_ms: i64, ms: u64 },
+    /// A node is stopped, and started again with a certificate for other nodes.
+    Certify { who: Who },
+    /// Once all nodes have certificates, one is restarted with a bad one. After `ms` its files are replaced while it runs.
+    BadCertificate { who: Who, flaw: Flaw, ms: u64 },
     /// A new node joins the cluster.
     Join,
     /// The operator drains a node, so that all its replicas move to others, and ends that after `ms`.
@@ -213,6 +223,16 @@ pub enum Fault {
     AggregatorsHang { who: Who, ms: u64 },
     /// Every aggregator panics at the next entry that is aggregated.
     PoisonEntry,
+}
+
+/// What is wrong with a certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Flaw {
+    /// Its time is over.
+    Expired,
+    /// Another CA has signed it.
+    Stranger,
 }
 
 /// A kind of disk operation.
@@ -245,6 +265,7 @@ impl Default for Load {
             readers: 1,
             rude: 0,
             erases: false,
+            keys: false,
             pause_ms: 200,
             events_max: 40,
             apps: 12,
@@ -265,6 +286,7 @@ impl Default for Conditions {
             write_out_ms: 5000,
             replace_after_ms: ten_minutes(),
             wait_for_all_ms: 0,
+            certificates: false,
         }
     }
 }
@@ -303,6 +325,11 @@ impl Plan {
     pub fn nodes_in_the_end(&self) -> u64 {
         let is_another = |step: &&Step| matches!(step.fault, Fault::Join | Fault::Clone { .. });
         self.nodes + self.steps.iter().filter(is_another).count() as u64
+    }
+
+    /// Whether any node ever has a certificate.
+    pub fn has_certificates(&self) -> bool {
+        self.world.certificates || self.steps.iter().any(|step| matches!(step.fault, Fault::Certify { .. }))
     }
 
     /// Whether the plan needs an operator, to drain or remove nodes.
@@ -345,6 +372,7 @@ impl Fault {
             | Fault::FullDisk { who, ms }
             | Fault::HangDisk { who, ms }
             | Fault::Drain { who, ms }
+            | Fault::BadCertificate { who, ms, .. }
             | Fault::AggregatorsHang { who, ms } => (Some(who), ms),
             Fault::PowerCut { who, down_ms }
             | Fault::PowerCutIn { who, down_ms, .. }
@@ -365,6 +393,7 @@ impl Fault {
             | Fault::FailSync { who }
             | Fault::Remove { who }
             | Fault::Clone { who }
+            | Fault::Certify { who }
             | Fault::Lose { who } => (Some(who), 0),
             Fault::Halves { ms, .. } | Fault::Loss { ms, .. } => (None, ms),
             Fault::PowerCutAll { down_ms } | Fault::MoveAll { down_ms } => (None, down_ms),

@@ -17,6 +17,12 @@ impl Plan {
             ((1..=8).contains(&self.partitions), "partitions must be 1 to 8"),
             // If a second node left, too, the rest might have no majority.
             (self.departs_alone() && (self.departures() == 0 || self.nodes >= 3), "one node may leave, of 3 or more"),
+            // The simulated operator makes no join tokens.
+            (!self.world.certificates || self.creates_together, "certificates needs creates_together"),
+            (
+                !self.has_certificates() || self.nodes_in_the_end() == self.nodes,
+                "no node can join one with a certificate",
+            ),
             (self.load.apps >= 1 && self.load.events_max >= 1, "apps and events_max must be at least 1"),
             (self.load.apps <= 1000 && self.load.events_max <= 4000, "apps may be 1000, events_max 4000"),
             ((20..=DAY_MS).contains(&self.load.pause_ms), "pause_ms must be 20 to 86400000"),
@@ -68,6 +74,13 @@ impl Plan {
         self.departures() <= 1 || (self.departures() == drains && nodes.len() == 1)
     }
 
+    fn certifies_all_before(&self, at_ms: u64) -> bool {
+        let is_certified = |node| {
+            self.steps.iter().any(|step| step.at_ms < at_ms && step.fault == Fault::Certify { who: Who::Node(node) })
+        };
+        (1..=self.nodes).all(is_certified)
+    }
+
     fn validate_step(&self, step: &Step) -> Result<(), &'static str> {
         let is_there = match step.fault.who() {
             Some(Who::Node(node)) => (1..=self.nodes_in_the_end()).contains(&node),
@@ -78,6 +91,9 @@ impl Plan {
             Fault::Halves { nodes, .. } => (1..self.nodes_in_the_end()).contains(&nodes),
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
+            Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {
+                return Err("all nodes need a good certificate first");
+            }
             _ => true,
         };
         match () {

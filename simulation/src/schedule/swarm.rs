@@ -195,6 +195,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),
         erases: false,
+        keys: false,
         pause_ms,
         events_max: pick(random, &[1, 10, 40, 200]),
         apps: pick(random, &[1, 3, 8]),
@@ -213,6 +214,7 @@ fn conditions(random: &mut StdRng) -> Conditions {
         write_out_ms: pick(random, &[1000, 5000, 30_000]),
         replace_after_ms: pick(random, &[5000, 20_000, 600_000]),
         wait_for_all_ms: 0,
+        certificates: false,
     }
 }
 

@@ -2,7 +2,9 @@
 
 use super::shared::Shared;
 use crate::client::Client;
+use crate::node_start::ADMIN_KEY;
 use crate::{coverage, timeline};
+use cluster::Secret;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::rc::Rc;
@@ -33,6 +35,7 @@ impl Actor {
     pub fn new(shared: &Rc<Shared>, kind: &str, number: u64) -> Actor {
         let random = StdRng::seed_from_u64(shared.plan.seed ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let client = Client::new(&format!("{kind}-{number}"), &shared.faulty_disks);
+        let client = if shared.plan.load.keys { client.with_key(&Secret::new(ADMIN_KEY)) } else { client };
         Actor { shared: shared.clone(), client, number, random, burst: 0 }
     }
 

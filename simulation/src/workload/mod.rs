@@ -4,6 +4,7 @@ mod actor;
 mod careless;
 mod eraser;
 mod judge;
+mod keyholder;
 mod operator;
 mod producer;
 mod reader;
@@ -45,6 +46,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     };
     if load.erases && !shared.may_miss {
         running.push(Box::pin(eraser::run(actor("eraser"))));
+    }
+    if load.keys {
+        running.push(Box::pin(keyholder::run(actor("keyholder"))));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();

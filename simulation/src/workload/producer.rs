@@ -4,7 +4,7 @@ use super::actor::{Actor, mark_outcome, may_try_again, refused};
 use super::values::ndjson;
 use crate::client::Answer;
 use crate::coverage;
-use crate::invariants::{Violation, check_repeat, check_reused_sequence};
+use crate::invariants::{Violation, check_repeat, check_reused_sequence, kept_out};
 use crate::kernel::time;
 use crate::oracle::Receipt;
 use rand::RngExt;
@@ -68,6 +68,10 @@ pub(super) async fn send_until_answered(
         let answer = actor.client.post(&host, Some((producer, sequence)), body.to_owned()).await;
         if actor.shared.was_affected(&host, begun) {
             waits_since = time::now();
+        }
+        let is_shut_out = actor.shared.shut_out.borrow().get(&host).is_some_and(|since| *since < begun);
+        if let Some(answer) = answer.as_ref().ok().filter(|_| is_shut_out) {
+            actor.shared.report(kept_out("a client, although its certificate is bad", &host, answer.status));
         }
         match answer {
             Ok(answer) if answer.status == 200 => {

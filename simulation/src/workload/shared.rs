@@ -50,6 +50,8 @@ pub struct Shared {
     pub lost: RefCell<Vec<u64>>,
     /// Nodes whose disk had a fault at any time: they may answer that they cannot read it.
     pub faulty_disks: Rc<RefCell<BTreeSet<String>>>,
+    /// Nodes that have a bad certificate, and since when.
+    pub shut_out: RefCell<BTreeMap<String, Duration>>,
     /// Nodes whose removal has begun: they stop by themselves.
     pub leaving: RefCell<BTreeSet<u64>>,
     /// What the operator has still to do.
@@ -78,6 +80,7 @@ impl Shared {
             nodes: Cell::new(plan.nodes),
             lost: RefCell::default(),
             faulty_disks: Rc::default(),
+            shut_out: RefCell::default(),
             leaving: RefCell::default(),
             orders: RefCell::default(),
             violation: RefCell::default(),

@@ -28,6 +28,8 @@ pub enum FollowUp {
     WakeAggregators(u64),
     /// A node's wall clock no longer jumps ahead or behind.
     RestoreClock(u64),
+    /// A node's certificate is replaced by a good one.
+    MendCertificate(u64),
     /// The draining of a node ends.
     Undrain(u64),
     /// Links are cut if they are open, and opened if they are cut, until `until_ms`.
@@ -104,6 +106,7 @@ impl World {
             FollowUp::RestoreDiskSpeed(node) => self.node(node).hardware.pace.set_extra_ms(0),
             FollowUp::WakeAggregators(node) => self.node(node).hardware.aggregator_tasks.hang(false),
             FollowUp::RestoreClock(node) => self.node(node).set_clock(0),
+            FollowUp::MendCertificate(node) => self.certify(node),
             FollowUp::Undrain(node) => self.order(Order::Undrain(node)),
             FollowUp::RestoreCopy { node, .. } => drop(self.copies.remove(&node)),
             FollowUp::Throttle { node, .. } => self.node(node).resume(),

@@ -1,5 +1,6 @@
 //! The simulated world: runs nodes and clients tick by tick, applies the faults, and ends them all at the end of the load.
 
+mod certificates;
 mod follow_up;
 mod node;
 mod strike;
@@ -12,6 +13,7 @@ use crate::oracle::hour_of;
 use crate::schedule::Plan;
 use crate::workload::{self, Order, Shared};
 use crate::{coverage, observe, timeline, trace};
+use certificates::Issuer;
 use follow_up::FollowUp;
 use node::{Node, RESTART_MS};
 use std::cell::RefCell;
@@ -46,6 +48,8 @@ pub struct World {
     damaged_logs: BTreeSet<u64>,
     /// Nodes that were removed from the cluster and then started again.
     returned: BTreeSet<u64>,
+    /// The cluster's CA.
+    issuer: Issuer,
 }
 
 impl World {
@@ -70,7 +74,11 @@ impl World {
             copies: BTreeMap::new(),
             damaged_logs: BTreeSet::new(),
             returned: BTreeSet::new(),
+            issuer: Issuer::new(plan.began_ms),
         };
+        if plan.world.certificates {
+            (1..=plan.nodes).for_each(|number| world.certify(number));
+        }
         (1..=plan.nodes).for_each(|number| world.start(number));
         world.network.add_client("clients", workload::clients(&world.shared));
         world

@@ -3,15 +3,17 @@
 use crate::environment::{AggregatorTasks, DiskPace, Hardware, SimulatedClock, SimulatedDisk, SimulatedNetwork};
 use crate::invariants::Watch;
 use crate::kernel::{Machine, SharedNetwork, time};
-use crate::node_start::{CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode, node_name};
+use crate::node_start::{ADMIN_KEY, CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode, node_name};
 use crate::schedule::Plan;
 use crate::{timeline, trace};
+use cluster::Secret;
+use cluster::tls::Pem;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -36,6 +38,8 @@ pub struct Node {
     pub has_lost_power: Arc<AtomicBool>,
     /// After how long to start it again when it ends by itself, in ms.
     pub down_ms: u64,
+    /// Its files for other nodes, if it has any.
+    pub certificates: Arc<Mutex<Option<Pem>>>,
     /// Port for other nodes. After a move all nodes have the same new one.
     cluster_port: u16,
     skew_ms: i64,
@@ -55,7 +59,7 @@ impl Node {
             number,
             machine: Machine::new(network, &name),
             hardware: Hardware {
-                network: Arc::new(SimulatedNetwork::new(&name)),
+                network: Arc::new(SimulatedNetwork::new(&name, plan.has_certificates())),
                 disk: SimulatedDisk::new(seed),
                 pace: DiskPace::new(quick_ms, slow_ms),
                 aggregator_tasks: AggregatorTasks::default(),
@@ -66,6 +70,7 @@ impl Node {
             excused_until: None,
             has_lost_power: Arc::default(),
             down_ms: RESTART_MS,
+            certificates: Arc::default(),
             cluster_port: CLUSTER_PORT,
             skew_ms,
             stop: Rc::default(),
@@ -102,6 +107,8 @@ impl Node {
             write_out_interval: Duration::from_millis(plan.world.write_out_ms),
             replace_after: Duration::from_millis(plan.world.replace_after_ms),
             wait_for_all: Duration::from_millis(plan.world.wait_for_all_ms),
+            certificates: self.certificates.clone(),
+            admin_key: plan.load.keys.then(|| Secret::new(ADMIN_KEY)),
             shutdown: Box::pin(async move { stop.notified().await }),
         };
         trace::line(format_args!("{} starts, incarnation {}", self.name, self.incarnation));

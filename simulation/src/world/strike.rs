@@ -1,7 +1,7 @@
 //! Applies faults.
 
 use super::follow_up::FollowUp;
-use super::node::Node;
+use super::node::{Node, RESTART_MS};
 use super::{EXCUSED_FOR, World};
 use crate::environment::{Cut, DiskFault, SimulatedDisk};
 use crate::kernel::{Quality, time};
@@ -57,6 +57,7 @@ impl World {
             | Fault::MoveAll { .. }
             | Fault::Kill { .. }
             | Fault::Stop { .. }
+            | Fault::Certify { .. }
             | Fault::RestartLoop { .. }
             | Fault::Pause { .. }
             | Fault::SlowProcessor { .. } => self.strike_process(fault, node),
@@ -78,6 +79,7 @@ impl World {
                 self.node(node).set_clock(by_ms);
                 self.later(ms, FollowUp::RestoreClock(node));
             }
+            Fault::BadCertificate { flaw, ms, .. } => self.spoil_certificate(node, flaw, ms),
             Fault::Join => self.join(),
             Fault::Drain { ms, .. } => {
                 self.order(Order::Drain(node));
@@ -107,6 +109,10 @@ impl World {
             }
             Fault::Kill { down_ms, .. } => self.kill(node, down_ms),
             Fault::Stop { down_ms, .. } => self.stop(node, down_ms),
+            Fault::Certify { .. } => {
+                self.certify(node);
+                self.stop(node, RESTART_MS);
+            }
             Fault::RestartLoop { times, every_ms, .. } => {
                 self.follow_up(FollowUp::RestartLoop { node, times, every_ms });
             }
@@ -278,7 +284,7 @@ impl World {
         self.start(clone);
     }
 
-    fn kill(&mut self, node: u64, down_ms: u64) {
+    pub(super) fn kill(&mut self, node: u64, down_ms: u64) {
         if self.node(node).machine.is_on() {
             let watch = self.watch.clone();
             self.node(node).kill(&watch);

@@ -6,13 +6,9 @@ use crate::admin::erasures::EraseAnswer;
 use crate::domain::{Erased, ProducerId, Selection};
 use crate::format::Command;
 use crate::http::{Problem, read_parameters};
-use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-
-/// Enough for the most ranges, with the longest names.
-const BODY_BYTES_MAX: usize = 8 << 20;
 
 /// The parameters of routes that have a body.
 #[derive(Debug, Deserialize)]
@@ -28,25 +24,6 @@ pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
         Some((name, _)) => Err(Problem::bad_parameter(name, "has no value")),
         None => read_parameters(uri),
     }
-}
-
-/// Reads a parameter that is `true` or `false`.
-pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
-    let Some(text) = value else { return Ok(false) };
-    text.parse().map_err(|_| Problem::bad_parameter(name, format!("{text:?} is neither true nor false")))
-}
-
-/// Reads a body. It must say that it is JSON, which a form on a foreign page cannot.
-pub async fn json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Problem> {
-    let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
-    if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json")) {
-        let detail = "send it with Content-Type: application/json";
-        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail));
-    }
-    let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
-    let bytes = bytes.map_err(|_| Problem::bad_parameter("body", "is incomplete, or larger than 8 MiB"))?;
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    serde_json::from_slice(bytes).map_err(|error| Problem::bad_parameter("body", error))
 }
 
 /// The request's `Idempotency-Key`, as the producer that partitions remember it by.

@@ -1,11 +1,12 @@
 //! The routes that erase hours of apps.
 
-use super::commands::{self, DryRun, flag, give, key};
+use super::commands::{self, DryRun, give, key};
 use super::settings;
+use crate::access::{Audit, Caller};
 use crate::admin::eraser::Eraser;
 use crate::admin::erasures::{EraseAnswer, EraseRequest, RANGES_MAX};
 use crate::domain::{APP_ID_BYTES_MAX, AppId, Hour, Selection};
-use crate::http::{Endpoints, Problem};
+use crate::http::{Endpoints, Problem, flag, read_json};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
@@ -17,6 +18,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use utoipa::OpenApi;
+
+/// The audit names the first so many ranges of a request.
+const AUDITED_RANGES_MAX: usize = 20;
 
 /// The routes that erase, and those of the settings.
 pub fn erase_endpoints(eraser: Arc<dyn Eraser>) -> Endpoints {
@@ -74,14 +78,19 @@ struct AppsParameters {
 )]
 async fn erase_app(
     State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<EraseAnswer>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
     let AppParameters { from, to, dry_run } = commands::parameters(&uri)?;
-    let selection = Selection::Named([(app(&name)?, vec![hours(from, to)?])].into());
-    give(&*eraser, selection, flag("dry_run", dry_run.as_deref())?, key(&headers)?).await.map(Json)
+    let (app, hours) = (app(&name)?, hours(from, to)?);
+    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    allowance.check_app(&name)?;
+    audit.begin(&format!("erase {name:?}{}", described(&hours)), dry_run).await?;
+    give(&*eraser, Selection::Named([(app, vec![hours])].into()), dry_run, key).await.map(Json)
 }
 
 /// Erases the apps that have a prefix, or some hours of all apps.
@@ -103,6 +112,8 @@ async fn erase_app(
 )]
 async fn erase_apps(
     State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<EraseAnswer>, Problem> {
@@ -114,8 +125,10 @@ async fn erase_apps(
     if prefix.len() > APP_ID_BYTES_MAX {
         return Err(Problem::bad_parameter("prefix", "is longer than any app id"));
     }
-    let selection = Selection::Prefix(prefix, hours(from, to)?);
-    give(&*eraser, selection, flag("dry_run", dry_run.as_deref())?, key(&headers)?).await.map(Json)
+    let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    allowance.check_prefix(&prefix)?;
+    audit.begin(&format!("erase {prefix:?}*{}", described(&hours)), dry_run).await?;
+    give(&*eraser, Selection::Prefix(prefix, hours), dry_run, key).await.map(Json)
 }
 
 /// Erases hours of many apps, whatever their names are.
@@ -133,12 +146,14 @@ async fn erase_apps(
 )]
 async fn erase_ranges(
     State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
     uri: Uri,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<EraseAnswer>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
-    let EraseRequest { ranges } = commands::json(&headers, body).await?;
+    let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {
         return Err(Problem::bad_parameter("ranges", format!("are more than {RANGES_MAX}: send them in parts")));
     }
@@ -147,7 +162,19 @@ async fn erase_ranges(
         apps.entry(app(&range.app_id)?).or_default().push(hours(range.from, range.to)?);
     }
     apps.values_mut().for_each(|ranges| ranges.sort_by_key(|range| range.start));
-    give(&*eraser, Selection::Named(apps), flag("dry_run", dry_run.as_deref())?, key(&headers)?).await.map(Json)
+    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    apps.keys().try_for_each(|app| allowance.check_app(app.as_str()))?;
+    let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(move |hours| (app.as_str(), described(hours))));
+    let named: Vec<String> = named.take(AUDITED_RANGES_MAX).map(|(app, hours)| format!("{app:?}{hours}")).collect();
+    let count: usize = apps.values().map(Vec::len).sum();
+    audit.begin(&format!("erase {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
+    give(&*eraser, Selection::Named(apps), dry_run, key).await.map(Json)
+}
+
+/// Hours, for the audit.
+fn described(hours: &Range<Hour>) -> String {
+    let from = (hours.start > Hour(0)).then(|| format!(" from {}", hours.start));
+    from.into_iter().chain((hours.end < Hour(u32::MAX)).then(|| format!(" to {}", hours.end))).collect()
 }
 
 fn app(name: &str) -> Result<AppId, Problem> {

@@ -1,10 +1,10 @@
 //! The routes that drain and remove nodes.
 
-use super::commands::flag;
 use super::number;
 use super::state::{Admin, RETRY_AFTER};
+use crate::access::Audit;
 use crate::admin::answers::{NodeChange, Standing};
-use crate::http::{Problem, read_parameters};
+use crate::http::{Problem, flag, read_parameters};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
@@ -34,9 +34,10 @@ struct Removal {
 )]
 pub(super) async fn drain(
     State(admin): State<Admin>,
+    audit: Audit,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<NodeChange>, Problem> {
-    set_draining(&admin, node(path)?, true).await
+    set_draining(&admin, &audit, node(path)?, true).await
 }
 
 /// Ends the draining of a node: it gets replicas again.
@@ -51,9 +52,10 @@ pub(super) async fn drain(
 )]
 pub(super) async fn undrain(
     State(admin): State<Admin>,
+    audit: Audit,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<NodeChange>, Problem> {
-    set_draining(&admin, node(path)?, false).await
+    set_draining(&admin, &audit, node(path)?, false).await
 }
 
 /// Removes a node for good: it stops, and its data directory can never join the cluster again.
@@ -75,6 +77,7 @@ pub(super) async fn undrain(
 )]
 pub(super) async fn remove(
     State(admin): State<Admin>,
+    audit: Audit,
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
 ) -> Result<Json<NodeChange>, Problem> {
@@ -94,6 +97,7 @@ pub(super) async fn remove(
         );
         return Err(Problem::new(StatusCode::CONFLICT, "holds_partitions", detail));
     }
+    audit.begin(&format!("remove node {id}{}", if force { " by force" } else { "" }), false).await?;
     match admin.source.remove_node(id).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing: Standing::Left })),
         Ok(false) if is_member => Err(last_node(id)),
@@ -102,11 +106,12 @@ pub(super) async fn remove(
     }
 }
 
-async fn set_draining(admin: &Admin, id: NodeId, drains: bool) -> Result<Json<NodeChange>, Problem> {
+async fn set_draining(admin: &Admin, audit: &Audit, id: NodeId, drains: bool) -> Result<Json<NodeChange>, Problem> {
     if admin.source.status().nodes.iter().all(|node| node.id != id) {
         return Err(unknown_node(id));
     }
     let standing = if drains { Standing::Draining } else { Standing::Active };
+    audit.begin(&format!("{} node {id}", if drains { "drain" } else { "stop draining" }), false).await?;
     match admin.source.drain_node(id, drains).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing })),
         Ok(false) => Err(last_node(id)),

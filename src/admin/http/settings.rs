@@ -1,10 +1,11 @@
 //! The routes of the settings that can change while a cluster runs.
 
-use super::commands::{self, DryRun, flag, give, key};
+use super::commands::{self, DryRun, give, key};
+use crate::access::Audit;
 use crate::admin::eraser::Eraser;
 use crate::admin::erasures::{FOREVER, Settings, SettingsChange};
 use crate::domain::{AppId, Expiry, Retention, Selection, format_duration, parse_duration};
-use crate::http::Problem;
+use crate::http::{Problem, flag, read_json};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
@@ -38,13 +39,14 @@ pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Sett
 )]
 pub(super) async fn change_settings(
     State(eraser): State<Arc<dyn Eraser>>,
+    audit: Audit,
     uri: Uri,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SettingsChange>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
-    let wanted: Settings = commands::json(&headers, body).await?;
+    let wanted: Settings = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
         let why =
@@ -52,6 +54,9 @@ pub(super) async fn change_settings(
         return Err(Problem::bad_parameter("revision", why));
     }
     let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
+    audit
+        .begin(&format!("set retention {}, by prefix {:?}", wanted.retention, wanted.retention_by_prefix), dry_run)
+        .await?;
     if !dry_run {
         expiry.revision = eraser.set_retention(&expiry.retention, wanted.revision).await?;
     }

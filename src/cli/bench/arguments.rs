@@ -92,7 +92,7 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    Query(query::Arguments),
+    Query(Box<query::Arguments>),
     Local(local::Arguments),
 }
 

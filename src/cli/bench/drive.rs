@@ -6,7 +6,7 @@
 
 use super::latency::Latencies;
 use super::spawn::Cluster;
-use super::wire::{self, Answer, Wire};
+use super::wire::{self, Answer, Protection, Wire};
 use crate::cli::failure::{Exit, Failure, Outcome};
 use bytes::Bytes;
 use cluster::environment::Backoff;
@@ -44,6 +44,8 @@ pub struct Drive {
     pub rate: Option<f64>,
     /// How long one request is repeated. If it has no answer then, the run fails.
     pub timeout: Duration,
+    /// TLS and the key.
+    pub protection: Protection,
 }
 
 /// What a run measured.
@@ -74,7 +76,8 @@ impl Drive {
     pub fn new(cluster: &Cluster, connections: usize, rate: Option<f64>) -> Result<Drive, Failure> {
         let servers = cluster.servers.iter().map(|url| wire::address(url));
         let servers = servers.collect::<Result<Vec<_>, _>>().map_err(|error| Failure::new(Exit::Usage, error))?;
-        Ok(Drive { dealt: servers.len(), servers, connections, rate, timeout: TIMEOUT })
+        let protection = Protection::new(&cluster.servers, &cluster.credentials);
+        Ok(Drive { dealt: servers.len(), servers, connections, rate, timeout: TIMEOUT, protection })
     }
 
     /// Lets only these servers share the connections, as far as they are known; all if none is.
@@ -148,7 +151,8 @@ impl<W: Work> Run<'_, W> {
         let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             let server = &self.drive.servers[target.server];
-            let why = match target.ask(server, |host, head| self.work.request(connection, index, host, head)).await {
+            let request = |host: &str, head: &mut Vec<u8>| self.work.request(connection, index, host, head);
+            let why = match target.ask(server, &self.drive.protection, request).await {
                 Ok(answer) if !matches!(answer.status, 408 | 429 | 500..) => return Ok(answer),
                 Ok(answer) => format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body)),
                 Err(error) => {
@@ -182,14 +186,16 @@ impl ServerConnection {
     async fn ask(
         &mut self,
         server: &str,
+        protection: &Protection,
         request: impl FnOnce(&str, &mut Vec<u8>) -> Bytes,
     ) -> std::io::Result<Answer> {
         let wire = match &mut self.wire {
             Some(wire) => wire,
-            none => none.insert(Wire::connect(server).await?),
+            none => none.insert(Wire::connect(server, protection).await?),
         };
         self.head.clear();
         let body = request(server, &mut self.head);
+        protection.add_key(&mut self.head);
         wire.ask(&mut self.head, &body).await
     }
 }
@@ -243,6 +249,7 @@ mod tests {
         let tasks = Tasks::new(Arc::new(ThreadPool::default()));
         let drive = Drive {
             servers: vec![server(&tasks).await],
+            protection: Protection::default(),
             dealt: 1,
             connections: 3,
             rate: Some(1000.0),
@@ -262,7 +269,14 @@ mod tests {
     fn connections_go_to_preferred_servers_if_there_are_any() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let servers = names(&["a", "b", "c"]);
-        let mut drive = Drive { dealt: 3, servers, connections: 1, rate: None, timeout: Duration::ZERO };
+        let mut drive = Drive {
+            dealt: 3,
+            servers,
+            connections: 1,
+            rate: None,
+            timeout: Duration::ZERO,
+            protection: Protection::default(),
+        };
         drive.prefer(&names(&["c", "b", "elsewhere"]));
         assert_eq!((drive.servers.clone(), drive.dealt), (names(&["b", "c", "a"]), 2));
         drive.prefer(&names(&["elsewhere"]));

@@ -9,7 +9,6 @@ use super::spawn::Cluster;
 use super::{fsync, latency, verify};
 use crate::cli::cluster_view;
 use crate::cli::failure::Failure;
-use hourmark::client::Client;
 use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
@@ -22,7 +21,7 @@ const SMALL_EVENTS: usize = 100;
 pub async fn run(arguments: &Arguments, cluster: &Cluster, load: Load, run: u64) -> Result<Report, Failure> {
     let mut drive = arguments.drive(cluster)?;
     if !cluster.processes.is_empty() && arguments.request_events() <= SMALL_EVENTS {
-        let view = cluster_view::ask(&Client::new(&cluster.servers)?, TIMEOUT).await?;
+        let view = cluster_view::ask(&cluster.client()?, TIMEOUT).await?;
         drive.prefer(&cluster_view::leaders(&view));
     }
     let fsync = cluster.directory.as_deref().and_then(|directory| fsync::measure(directory).ok());
@@ -42,11 +41,11 @@ pub async fn run(arguments: &Arguments, cluster: &Cluster, load: Load, run: u64)
     let ran = drive.run(&sending, warm_up..all, None).await?;
     sending.bar.finish_and_clear();
     let client_cpu = Usage::own().since(before.1).cpu;
-    let answer_seconds = answer(&cluster.servers).await?.as_secs_f64();
-    let drain_seconds = drain(&cluster.servers).await?.as_secs_f64();
+    let answer_seconds = answer(cluster).await?.as_secs_f64();
+    let drain_seconds = drain(cluster).await?.as_secs_f64();
     let nodes: Vec<Usage> =
         usages(cluster).0.into_iter().zip(&before.0).map(|(after, before)| after.since(*before)).collect();
-    let partitions = cluster_view::ask(&Client::new(&cluster.servers)?, TIMEOUT).await?.partitions.len();
+    let partitions = cluster_view::ask(&cluster.client()?, TIMEOUT).await?.partitions.len();
     let measured = Measured { nodes, partitions, client_cpu, answer_seconds, drain_seconds, fsync };
     let mut report = measured.report(arguments, &load, ran);
     if cluster.directory.is_some() && report.events > 0 {
@@ -113,8 +112,8 @@ fn usages(cluster: &Cluster) -> (Vec<Usage>, Usage) {
 
 /// Waits until all partitions answer a question, for which they have to aggregate every acked event; returns how long that
 /// took.
-async fn answer(servers: &[String]) -> Result<Duration, Failure> {
-    let (client, begun) = (Client::new(servers)?, Instant::now());
+async fn answer(cluster: &Cluster) -> Result<Duration, Failure> {
+    let (client, begun) = (cluster.client()?, Instant::now());
     let _: serde::de::IgnoredAny = client.ask("/v1/apps?limit=1", TIMEOUT).await?;
     Ok(begun.elapsed())
 }

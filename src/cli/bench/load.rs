@@ -3,6 +3,7 @@
 
 use super::body::{self, Body};
 use super::drive::{Drive, TIMEOUT, Work};
+use super::spawn::Cluster;
 use super::truth::Truth;
 use super::wire::Answer;
 use super::workload::Event;
@@ -10,7 +11,7 @@ use crate::cli::body_format::BodyFormat;
 use crate::cli::cluster_view;
 use crate::cli::failure::{Exit, Failure, Outcome};
 use bytes::Bytes;
-use hourmark::client::{Client, Receipt};
+use hourmark::client::Receipt;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::cell::Cell;
 use std::io::IsTerminal as _;
@@ -127,8 +128,8 @@ impl Work for Sending<'_> {
 }
 
 /// Waits until every acked event is in a checkpoint; returns how long that took.
-pub async fn drain(servers: &[String]) -> Result<Duration, Failure> {
-    let (client, begun) = (Client::new(servers)?, Instant::now());
+pub async fn drain(cluster: &Cluster) -> Result<Duration, Failure> {
+    let (client, begun) = (cluster.client()?, Instant::now());
     loop {
         let view = cluster_view::ask(&client, TIMEOUT).await?;
         let lag: u64 = view.partitions.iter().filter_map(|partition| partition.lag_events).sum();

@@ -58,7 +58,7 @@ async fn run_events(arguments: &Arguments) -> Outcome {
                 .await?
         }
         None => {
-            let cluster = Cluster { servers: arguments.connection.servers().to_vec(), ..Cluster::default() };
+            let cluster = Cluster::running(&arguments.connection)?;
             ingest::run(arguments, &cluster, load, run).await?
         }
     };

@@ -120,10 +120,7 @@ struct AppsPage {
 pub async fn run(arguments: &Arguments) -> Outcome {
     let report = match arguments.spawn.spawn {
         Some(nodes) => arguments.spawn.with(nodes, |cluster| arguments.fill_and_ask(cluster)).await?,
-        None => {
-            let servers = arguments.connection.servers().to_vec();
-            arguments.ask(&Cluster { servers, ..Cluster::default() }).await?
-        }
+        None => arguments.ask(&Cluster::running(&arguments.connection)?).await?,
     };
     output::print(&report.text(arguments.output.format()))
 }
@@ -136,12 +133,12 @@ impl Arguments {
         let load = Load::build(events, apps, BodyFormat::Ndjson, FILL_REQUEST_EVENTS, 0, &bar);
         bar.finish_and_clear();
         load.send(&Drive::new(&cluster, 12, None)?).await?;
-        drain(&cluster.servers).await?;
+        drain(&cluster).await?;
         self.ask(&cluster).await
     }
 
     async fn ask(&self, cluster: &Cluster) -> Result<Report, Failure> {
-        let apps = apps(&Client::new(&cluster.servers)?).await?;
+        let apps = apps(&cluster.client()?).await?;
         let questions = self.questions(&apps)?;
         let rate = self.rate.map(|rate| rate as f64);
         let drive = Drive::new(cluster, usize::from(self.connections), rate)?;

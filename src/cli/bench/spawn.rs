@@ -1,7 +1,9 @@
 //! Starts a cluster for a benchmark: separate processes on this machine, which end with it.
 
+use crate::cli::connection::Connection;
 use crate::cli::dev::{Directory, Event, Fleet, Plan};
 use crate::cli::failure::{Exit, Failure};
+use hourmark::client::{Client, Credentials, Error};
 use std::path::PathBuf;
 
 /// How to start it.
@@ -31,6 +33,24 @@ pub struct Cluster {
     pub processes: Vec<u32>,
     /// The nodes' data directory, if this command started them.
     pub directory: Option<PathBuf>,
+    /// What to trust and show.
+    pub credentials: Credentials,
+}
+
+impl Cluster {
+    /// The one that the flags name.
+    pub fn running(connection: &Connection) -> Result<Cluster, Failure> {
+        Ok(Cluster {
+            servers: connection.servers().to_vec(),
+            credentials: connection.credentials()?,
+            ..Cluster::default()
+        })
+    }
+
+    /// A client for the few questions beside the measured ones.
+    pub fn client(&self) -> Result<Client, Error> {
+        Client::with(&self.servers, &self.credentials)
+    }
 }
 
 impl Spawn {
@@ -69,6 +89,7 @@ impl Spawn {
                     servers: plans.iter().map(Plan::url).collect(),
                     processes: fleet.process_ids(),
                     directory: Some(directory.path().to_owned()),
+                    credentials: Credentials::default(),
                 };
                 tokio::select! {
                     outcome = work(cluster) => outcome,

@@ -1,7 +1,9 @@
 //! A minimal HTTP connection: it takes little CPU time, because the client shares the machine with the cluster.
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use cluster::Secret;
 use cluster::environment::{Network as _, Stream, TcpNetwork};
+use hourmark::client::{Credentials, Encrypter};
 use std::io::{self, IoSlice};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -31,10 +33,39 @@ pub struct Answer {
     pub body: Bytes,
 }
 
+/// What all connections need for a secured cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Protection {
+    tls: Option<Encrypter>,
+    key: Option<Secret>,
+}
+
+impl Protection {
+    /// TLS is spoken to all servers if any of them is `https`.
+    pub fn new(servers: &[String], credentials: &Credentials) -> Protection {
+        let is_https = servers.iter().any(|url| url.starts_with("https://"));
+        Protection { tls: is_https.then(|| credentials.encrypter()), key: credentials.key.clone() }
+    }
+
+    /// Puts the key before the empty line that ends a head.
+    pub fn add_key(&self, head: &mut Vec<u8>) {
+        if let Some(key) = &self.key {
+            head.truncate(head.len() - "\r\n".len());
+            ["authorization: Bearer ", key.reveal(), "\r\n\r\n"]
+                .iter()
+                .for_each(|part| head.extend_from_slice(part.as_bytes()));
+        }
+    }
+}
+
 impl Wire {
     /// Connects to `host:port`.
-    pub async fn connect(address: &str) -> io::Result<Wire> {
-        let stream = timeout(CONNECT_TIMEOUT, TcpNetwork.connect(address)).await??;
+    pub async fn connect(address: &str, protection: &Protection) -> io::Result<Wire> {
+        let mut stream = timeout(CONNECT_TIMEOUT, TcpNetwork.connect(address)).await??;
+        if let Some(tls) = &protection.tls {
+            let (host, _) = address.rsplit_once(':').unwrap_or_default();
+            stream = timeout(CONNECT_TIMEOUT, tls.encrypt(host, stream)).await??;
+        }
         Ok(Wire { stream, received: BytesMut::with_capacity(8 * 1024) })
     }
 
@@ -48,6 +79,7 @@ impl Wire {
             } else {
                 self.write(head, body).await?;
             }
+            self.stream.flush().await?;
             self.answer().await
         })
         .await?
@@ -109,7 +141,7 @@ fn parse_head(received: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
 
 /// Extracts `host:port` from a server's URL.
 pub fn address(url: &str) -> Result<String, String> {
-    let rest = url.strip_prefix("http://").unwrap_or(url);
+    let rest = url.strip_prefix("http://").or(url.strip_prefix("https://")).unwrap_or(url);
     let address = rest.strip_suffix('/').unwrap_or(rest);
     let is_host = |host: &str| !host.is_empty() && !host.contains('/');
     let is_address = address.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
@@ -136,6 +168,6 @@ mod tests {
     fn servers_are_hosts_with_ports() {
         assert_eq!(address("http://127.0.0.1:3600/").as_deref(), Ok("127.0.0.1:3600"));
         assert_eq!(address("node:1").as_deref(), Ok("node:1"));
-        assert!(address("http://node").is_err() && address("https://node:1").is_err());
+        assert!(address("http://node").is_err() && address("https://user:secret@node:1").is_err());
     }
 }

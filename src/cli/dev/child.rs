@@ -136,6 +136,8 @@ impl Child {
         let failed = |error| Failure::io(format!("starting {}", plan.name), &error);
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(plan.arguments()).arg("--exit-with-parent").env_remove("HOURMARK_JOIN");
+        // Nodes that start and end together cannot be left over from another cluster.
+        command.env("HOURMARK_FOUNDING_WAIT", "off");
         if !plan.is_verbose && std::env::var_os("HOURMARK_LOG_FILTER").is_none_or(|filter| filter.is_empty()) {
             command.env("HOURMARK_LOG_FILTER", FILTER_QUIET);
         }

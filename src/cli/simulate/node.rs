@@ -1,15 +1,27 @@
 //! Starts a node of the product for the simulator.
 
+use cluster::environment::lock;
+use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
 use hourmark::config::Config;
 use hourmark::node;
 use hourmark::rollup::Engine;
 use simulation::NodeStart;
+use std::io::ErrorKind;
+use std::sync::Arc;
 
 /// Runs a node with the settings of the plan: small files and short intervals, so that minutes show what would take hours in
 /// production.
 pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
+    let files = start.certificates;
+    let file = |name: &str| if lock(&files).is_some() { name.to_owned() } else { String::new() };
     let config = Config {
+        cluster_ca: file("ca"),
+        cluster_cert: file("certificate"),
+        cluster_key: file("key"),
+        admin_key: start.admin_key,
+        // No simulated node loses its directory and comes back.
+        founding_wait: None,
         data_dir: ".".into(),
         http_addr: start.http_address,
         cluster_addr: start.cluster_address,
@@ -26,8 +38,16 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         max_future: None,
         ..Config::default()
     };
+    let read_file = Arc::new(move |name: &str| {
+        let Pem { certificate, key, authority } = lock(&files).clone().ok_or(ErrorKind::NotFound)?;
+        Ok(match name {
+            "certificate" => certificate,
+            "key" => key,
+            _ => authority.unwrap_or_default(),
+        })
+    });
     Box::pin(async move {
-        let ended = node::run(config, start.environment, Engine::Journal, start.shutdown, |_| {}).await;
+        let ended = node::run(config, start.environment, Engine::Journal, read_file, start.shutdown, |_| {}).await;
         ended.map_err(|error| error.to_string())
     })
 }

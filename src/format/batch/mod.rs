@@ -64,6 +64,19 @@ impl<'a> Batch<'a> {
         Ok(Batch { apps, directory, events })
     }
 
+    /// The apps of a batch that this process has just made, without checking or decoding the rest. No bytes have no apps.
+    pub fn apps_of_own(bytes: &'a [u8]) -> impl Iterator<Item = &'a str> {
+        /// Version, checksum and scale.
+        const HEAD_BYTES: usize = 6;
+        const OWN: &str = "this process has made the batch";
+        let mut directory = Reader::new(LAYOUT, bytes.get(HEAD_BYTES..).unwrap_or(&[0]));
+        (0..directory.length().expect(OWN)).map(move |_| {
+            let app_id = directory.text().expect(OWN);
+            directory.varint().expect(OWN);
+            app_id
+        })
+    }
+
     /// How many events it holds.
     pub fn events(&self) -> u64 {
         self.events.len() as u64

@@ -72,6 +72,15 @@ impl Shortcut for Short {
     }
 }
 
+/// Lets everything pass.
+struct Open;
+
+impl Gate for Open {
+    fn pass(&self, request: Request<Body>, _: &Peer, routes: &Routes) -> BoxFuture<'static, Response<Body>> {
+        routes.answer(request)
+    }
+}
+
 struct Site {
     connect: mpsc::Sender<DuplexStream>,
     server: Server,
@@ -103,7 +112,8 @@ impl Site {
             );
         let server = BoundServer::listen(&environment, "anywhere:0").await.unwrap();
         assert_eq!(server.address(), "pipe:1");
-        let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits, Origins::default());
+        let guard = Guard { tls: None, origins: Origins::default(), gate: Arc::new(Open) };
+        let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits, guard);
         Site { connect, server, environment }
     }
 

@@ -33,8 +33,11 @@ pub fn too_large(detail: String) -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: send it as several requests"))
 }
 
-/// The refusal of a request that exceeds the node's budget.
+/// The refusal of a request that exceeds the budget of the node or of its key.
 pub fn overloaded(error: Overloaded) -> Problem {
+    if let Overloaded::Key(denied) = error {
+        return denied.into();
+    }
     let detail = format!("{error}; nothing was stored, send it again");
     Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail).retry_after(RETRY_AFTER)
 }
@@ -43,7 +46,8 @@ pub fn overloaded(error: Overloaded) -> Problem {
 pub fn refusal(error: Error) -> Problem {
     let conflict = |code, advice: &str| Problem::new(StatusCode::CONFLICT, code, format!("{error}: {advice}"));
     match &error {
-        Error::Overloaded(error) | Error::Decompress(DecompressError::Overloaded(error)) => overloaded(*error),
+        Error::Overloaded(error) | Error::Decompress(DecompressError::Overloaded(error)) => overloaded(error.clone()),
+        Error::Denied(denied) => denied.clone().into(),
         Error::Decompress(DecompressError::TooLarge(_))
         | Error::BatchTooLarge(_)
         | Error::Append(AppendError::TooLarge) => too_large(error.to_string()),

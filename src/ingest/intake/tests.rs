@@ -322,7 +322,7 @@ async fn the_budget_is_held_until_the_answer_and_then_given_back() {
         site.send(&body).await
     });
     assert_eq!(slow.unwrap().accepted, 10);
-    assert!(matches!(refused, Err(Error::Overloaded(Overloaded))));
+    assert!(matches!(refused, Err(Error::Overloaded(Overloaded::Node))));
     while site.metrics.in_flight_bytes.get() > 0 {
         tokio::task::yield_now().await;
     }

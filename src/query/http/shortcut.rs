@@ -2,6 +2,7 @@
 //! answer.
 
 use super::respond::answer_hour;
+use crate::access::Caller;
 use crate::domain::{AppId, Hour};
 use crate::format::Token;
 use crate::http::Shortcut;
@@ -20,6 +21,8 @@ impl Shortcut for HourShortcut {
     fn answer(&self, request: &mut Request) -> Option<BoxFuture<'static, Response>> {
         let (path, parameters) = (request.uri().path(), request.uri().query());
         let (app, hour, consistency) = (request.method() == Method::GET).then(|| parse(path, parameters))??;
+        // The router words the refusal.
+        Caller::of(request.extensions()).0.check_app(app.as_str()).ok()?;
         let (query, headers) = (self.0.clone(), std::mem::take(request.headers_mut()));
         Some(async move { answer_hour(&query, &headers, app, hour, None, &consistency).await }.boxed())
     }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, Listener, Network, Stream};
 use cluster::transport::{
-    Directory, Handler, Identity, Limits, Peer, Reply, Request, Response, Transport, call_stranger,
+    Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Response, Transport, call_stranger,
 };
 use cluster::{ClusterId, GroupId, NodeId};
 use futures::FutureExt;
@@ -128,8 +128,15 @@ pub fn check(input: &[u8]) {
         let environment = Environment { network: pipes.clone(), ..environment(&SimulatedDisk::new(1)) };
         let identity = Identity { cluster: ClusterId(CLUSTER), node: NodeId(1) };
         let listener = Arc::new(PipeListener(Mutex::new(arrivals)));
-        let transport =
-            Transport::start(&environment, identity, listener, Arc::new(Nowhere), Arc::new(Echo), Limits::default());
+        let transport = Transport::start(
+            &environment,
+            identity,
+            listener,
+            Gate::default(),
+            Arc::new(Nowhere),
+            Arc::new(Echo),
+            Limits::default(),
+        );
         let mut stream = pipes.pipe();
         // An error means that the node has closed the connection early.
         let _ = stream.write_all(&said).await;
@@ -144,7 +151,7 @@ pub fn check(input: &[u8]) {
             body: Vec::new(),
         };
         let deadline = Instant::now() + Duration::from_secs(5);
-        let answer = call_stranger(&environment, "pipe:1", asked.clone(), deadline).await;
+        let answer = call_stranger(&environment, &Gate::default(), "pipe:1", asked.clone(), deadline).await;
         assert_eq!(answer.expect("the node still answers").1.header, asked.header);
         assert_eq!(environment.tasks.failed().now_or_never(), None);
         transport.shutdown();

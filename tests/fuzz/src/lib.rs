@@ -8,6 +8,7 @@ pub mod frames;
 pub mod lines;
 pub mod log;
 pub mod rollup;
+pub mod secrets;
 pub mod snapshot;
 
 use async_trait::async_trait;

@@ -83,10 +83,11 @@ async fn refusals_are_logged_once_on_both_sides() {
 
 #[tokio::test(start_paused = true)]
 async fn stranger_learns_the_cluster_and_is_answered_what_strangers_may_ask() {
+    let gate = Gate::default();
     let network = Arc::new(MemoryNetwork::default());
     let mut two = node(&network, 2).await;
     let environment = environment(network.clone());
-    let call = call_stranger(&environment, "2", request(ALLOWED, "join"), after_ms(1000));
+    let call = call_stranger(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(1000));
     let answer = async {
         let arrived = two.next().await;
         assert_eq!((arrived.from, arrived.request), (Peer::Stranger, request(ALLOWED, "join")));
@@ -95,25 +96,27 @@ async fn stranger_learns_the_cluster_and_is_answered_what_strangers_may_ask() {
     let (outcome, ()) = tokio::join!(call, answer);
     assert_eq!(outcome, Ok((identity(2), response("you are node 9"))));
 
-    let refused = call_stranger(&environment, "2", request(1, "vote"), after_ms(1000)).await.unwrap_err();
+    let refused = call_stranger(&environment, &gate, "2", request(1, "vote"), after_ms(1000)).await.unwrap_err();
     assert_eq!(refused.to_string(), "2 refused: only nodes of its cluster may ask this");
     assert!(two.arrived.try_recv().is_err(), "the handler never sees it");
-    let nobody = call_stranger(&environment, "7", request(ALLOWED, "join"), after_ms(1000)).await.unwrap_err();
+    let nobody = call_stranger(&environment, &gate, "7", request(ALLOWED, "join"), after_ms(1000)).await.unwrap_err();
     assert!(matches!(nobody, CallError::Unreachable { .. }), "{nobody}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn stranger_without_an_answer_gives_up_at_the_deadline() {
+    let gate = Gate::default();
     let network = Arc::new(MemoryNetwork::default());
     let _two = node(&network, 2).await;
     let start = Instant::now();
     let environment = environment(network.clone());
-    let outcome = call_stranger(&environment, "2", request(ALLOWED, "join"), after_ms(700)).await;
+    let outcome = call_stranger(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(700)).await;
     assert_eq!((outcome, start.elapsed().as_millis()), (Err(CallError::Deadline), 700));
 }
 
 #[tokio::test(start_paused = true)]
 async fn stranger_is_cut_off_above_its_limits() {
+    let gate = Gate::default();
     let network = Arc::new(MemoryNetwork::default());
     let limits = Limits { stranger_bytes_max: 100, ..Limits::default() };
     let mut two = node_with(&network, identity(2), limits).await;
@@ -128,7 +131,7 @@ async fn stranger_is_cut_off_above_its_limits() {
     assert!(two.arrived.try_recv().is_err());
 
     let environment = environment(network.clone());
-    let outcome = call_stranger(&environment, "2", sized(1024 * 1024), after_ms(1000)).await;
+    let outcome = call_stranger(&environment, &gate, "2", sized(1024 * 1024), after_ms(1000)).await;
     assert!(matches!(outcome, Err(CallError::TooLarge { .. })), "{outcome:?}");
 }
 

@@ -2,6 +2,7 @@
 
 mod admission;
 mod calling;
+mod encrypted;
 mod hostile;
 mod pressure;
 mod tcp;
@@ -142,12 +143,16 @@ pub struct Node {
 }
 
 pub async fn node_with(network: &Arc<MemoryNetwork>, identity: Identity, limits: Limits) -> Node {
+    node_behind(network, identity, Gate::default(), limits).await
+}
+
+pub async fn node_behind(network: &Arc<MemoryNetwork>, identity: Identity, gate: Gate, limits: Limits) -> Node {
     let environment = environment(network.clone());
     let listener = network.listen(&identity.node.to_string()).await.unwrap();
     let book = Arc::new(Book::default());
     let (sender, arrived) = mpsc::unbounded_channel();
     let transport =
-        Transport::start(&environment, identity, listener.into(), book.clone(), Arc::new(Desk(sender)), limits);
+        Transport::start(&environment, identity, listener.into(), gate, book.clone(), Arc::new(Desk(sender)), limits);
     Node { transport, environment, book, arrived }
 }
 

@@ -14,8 +14,15 @@ async fn many_large_and_small_calls_pass_whole_over_tcp() {
         book.0.lock().unwrap().insert(NodeId(number), Some(listener.local_address().unwrap()));
         let (sender, arrived) = mpsc::unbounded_channel();
         let desk = Arc::new(Desk(sender));
-        let transport =
-            Transport::start(&environment, identity(number), listener.into(), book.clone(), desk, Limits::default());
+        let transport = Transport::start(
+            &environment,
+            identity(number),
+            listener.into(),
+            Gate::default(),
+            book.clone(),
+            desk,
+            Limits::default(),
+        );
         let node = Node { transport, environment: environment.clone(), book: book.clone(), arrived };
         transports.push(node.echo());
     }

@@ -1,4 +1,4 @@
-//! The stream between hyper and a client.
+//! The stream of a connection that was accepted.
 
 use std::io;
 use std::pin::Pin;
@@ -7,18 +7,18 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// Fails a write with `TimedOut` when the client has taken nothing for `timeout`. Without it, a client that never reads its answer, or
+/// Fails a write with `TimedOut` when the peer has taken nothing for `timeout`. Without it, a peer that never reads its answer, or
 /// that a network split has cut off, would hold its connection for ever.
-pub struct ClientStream<S> {
+pub struct WatchedStream<S> {
     stream: S,
     timeout: Duration,
     waiting: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> ClientStream<S> {
-    /// Lets the client at the other end of `stream` be silent for so long while it is written to.
-    pub fn new(stream: S, timeout: Duration) -> ClientStream<S> {
-        ClientStream { stream, timeout, waiting: None }
+impl<S> WatchedStream<S> {
+    /// Lets the peer at the other end of `stream` be silent for so long while it is written to.
+    pub fn new(stream: S, timeout: Duration) -> WatchedStream<S> {
+        WatchedStream { stream, timeout, waiting: None }
     }
 
     /// Runs the timer while a write makes no progress.
@@ -30,11 +30,11 @@ impl<S> ClientStream<S> {
         let timeout = self.timeout;
         let waiting = self.waiting.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         std::task::ready!(waiting.as_mut().poll(context));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client has stopped reading")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer has stopped reading")))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -44,7 +44,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ClientStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ClientStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.watch(context, polled)
@@ -100,7 +100,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_peer_that_does_not_read_is_cut_off_and_one_that_does_is_not() {
         let (ours, mut theirs) = tokio::io::duplex(4);
-        let mut guarded = ClientStream::new(ours, Duration::from_secs(3));
+        let mut guarded = WatchedStream::new(ours, Duration::from_secs(3));
         let (written, read) = tokio::join!(guarded.write_all(b"12345678"), async {
             let mut all = [0; 8];
             theirs.read_exact(&mut all[..4]).await.unwrap();

@@ -1,0 +1,102 @@
+//! The part of the interface that is about who may do what: keys, join tokens and the audit. All changes need [`PROTECTION_LEVEL`].
+
+use crate::config::PROTECTION_LEVEL;
+use crate::ids::{GroupId, NodeId};
+use crate::membership::command::{Command, Outcome};
+use crate::membership::machine;
+use crate::membership::protection::{AuditRecord, JoinToken};
+use crate::membership::state::State;
+use crate::node::Node;
+use crate::partition::AppendError;
+use crate::secret::SecretHash;
+use crate::transport::Roster as _;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// How often to look whether all nodes have reported a change of the keys.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Changes what protects a cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Access {
+    pub(crate) node: Arc<Node>,
+}
+
+impl Access {
+    /// Whether nodes talk to each other by TLS only.
+    pub fn is_encrypted(&self) -> bool {
+        self.node.state().protection.is_encrypted()
+    }
+
+    /// Whether this node talks to others that have no certificate.
+    pub fn allows_plain(&self) -> bool {
+        self.node.config().tls.is_none() || self.node.trust.allows_plain()
+    }
+
+    /// Replaces revision `base` of the product's keys, and returns the revision that has the new ones. `None` if there is another one
+    /// with other keys by now.
+    pub async fn change_keys(&self, base: u64, keys: Bytes, deadline: Instant) -> Result<Option<u64>, AppendError> {
+        let Outcome::Revision(revision) = self.decide(&Command::ChangeKeys { base, keys }, deadline).await? else {
+            return Ok(None);
+        };
+        self.until(|state| state.protection.keys_revision >= revision, deadline).await?;
+        Ok(Some(revision))
+    }
+
+    /// Waits until all members that are alive have this revision of the keys on their disks, and returns those that do not by then.
+    pub async fn pending_nodes(&self, revision: u64, deadline: Instant) -> Vec<NodeId> {
+        let node = &self.node;
+        loop {
+            let mut progress = node.reports.progress(Duration::MAX);
+            progress.insert(node.id(), node.progress());
+            let is_pending = |id: &NodeId| progress.get(id).is_none_or(|known| known.keys_revision < revision);
+            let pending: Vec<NodeId> = node.state().members().into_iter().filter(is_pending).collect();
+            if Instant::now() >= deadline || !pending.iter().any(|id| node.is_alive(*id)) {
+                return pending;
+            }
+            sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Stores a join token. `false` if there are too many.
+    pub async fn add_token(&self, hash: SecretHash, token: JoinToken, deadline: Instant) -> Result<bool, AppendError> {
+        let now_ms = self.node.environment().clock.now_ms();
+        Ok(self.decide(&Command::AddToken { hash, token, now_ms }, deadline).await? == Outcome::Done)
+    }
+
+    /// Makes the join tokens that this node knows useless, and returns how many were not.
+    pub async fn revoke_tokens(&self, deadline: Instant) -> Result<usize, AppendError> {
+        let (state, now_ms) = (self.node.state(), self.node.environment().clock.now_ms());
+        let valid = state.protection.tokens.iter().filter(|(_, token)| token.uses > 0 && token.expires_ms > now_ms);
+        let hashes: Vec<SecretHash> = valid.map(|(hash, _)| *hash).collect();
+        let count = hashes.len();
+        self.decide(&Command::RevokeTokens(hashes), deadline).await.map(|_| count)
+    }
+
+    /// Adds a record to the audit, or its outcome. On return this node knows all that the cluster had decided before the call.
+    pub async fn record(&self, record: AuditRecord, deadline: Instant) -> Result<(), AppendError> {
+        let (id, has_outcome) = (record.id, record.outcome.is_some());
+        self.decide(&Command::Audit(record), deadline).await?;
+        let is_it = |known: &AuditRecord| known.id == id && (known.outcome.is_some() || !has_outcome);
+        self.until(|state| state.protection.audit.iter().rev().any(is_it), deadline).await
+    }
+
+    /// The newest records of the audit as far as this node knows them, the oldest first.
+    pub fn audit(&self, records_max: usize) -> Vec<AuditRecord> {
+        let audit = &self.node.state().protection.audit;
+        audit.iter().skip(audit.len().saturating_sub(records_max)).cloned().collect()
+    }
+
+    async fn decide(&self, command: &Command, deadline: Instant) -> Result<Outcome, AppendError> {
+        assert!(self.node.state().features.level >= PROTECTION_LEVEL, "old nodes cannot read {command:?}");
+        let appended = self.node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
+        machine::decode_outcome(&appended.answer).map_err(|_| AppendError::Unavailable)
+    }
+
+    async fn until(&self, holds: impl FnMut(&Arc<State>) -> bool, deadline: Instant) -> Result<(), AppendError> {
+        let mut states = self.node.machine.watch();
+        timeout_at(deadline, states.wait_for(holds)).await.map(drop).map_err(|_| AppendError::Deadline)
+    }
+}

@@ -1,0 +1,88 @@
+//! Lets a new node in, or says why not.
+
+use crate::config::{FIRST_LEVEL, PROTECTION_LEVEL};
+use crate::envelope;
+use crate::ids::GroupId;
+use crate::membership::command::{Command, NodeAddress};
+use crate::membership::join::{Answer, Ask};
+use crate::membership::machine;
+use crate::membership::protection::{AuditRecord, invitation};
+use crate::node::Node;
+use crate::secret::SecretHash;
+use crate::tls::Certificate;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long this node tries to get the metadata group's decision on a node that asks.
+pub const DECISION_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Answers an [`Ask::Enter`]. `header` has the question and what follows it; `certificate` is what the new node has shown.
+pub async fn answer(
+    node: &Arc<Node>,
+    header: &[u8],
+    entry: u128,
+    new: NodeAddress,
+    certificate: Option<Certificate>,
+) -> Answer {
+    let own = envelope::decode::<(Ask, u16)>(header).map_or(FIRST_LEVEL, |(_, level)| level);
+    let token = envelope::decode::<(Ask, u16, Option<String>)>(header).ok().and_then(|(.., token)| token);
+    let (state, now_ms) = (node.state(), node.environment().clock.now_ms());
+    let level = state.features.level;
+    if own < level {
+        tracing::warn!(address = new.cluster, own, level, "a node is too old for the cluster's feature level");
+        // A build of the first level understands no other refusal.
+        return if own == FIRST_LEVEL { Answer::Refused } else { Answer::TooOld(level) };
+    }
+    let token = token.map(|token| SecretHash::of(token.as_bytes()));
+    let name = certificate.and_then(|certificate| certificate.name);
+    // A node that has lost its directory comes back under its name, but its old self is not alive then.
+    let is_taken = |name: &String| {
+        let others = state.nodes.iter().filter(|(id, other)| other.entry != entry && node.is_alive(**id));
+        others.filter_map(|(id, _)| state.protection.certified.get(id)).any(|other| other == name)
+    };
+    let command = match name.clone() {
+        // The first node is still creating the cluster.
+        _ if state.cluster.is_none() => return Answer::NotNow,
+        Some(_) if !state.protection.is_encrypted() => return Answer::NotEncrypted,
+        Some(name) if is_taken(&name) => return Answer::NameTaken,
+        Some(name) => {
+            let tokens = token.into_iter().chain([invitation(&new.cluster)]).collect();
+            Command::AddCertifiedNode { entry, node: new.clone(), name, tokens, now_ms }
+        }
+        None => Command::AddNode { entry, node: new.clone() },
+    };
+    let deadline = Instant::now() + DECISION_TIMEOUT;
+    let id = match decide(node, &command, deadline).await {
+        Answer::Entered(id) if level >= PROTECTION_LEVEL => id,
+        Answer::Refused if name.is_some() => return Answer::NeedsToken,
+        answer => return answer,
+    };
+    let who = match (name, token) {
+        (Some(name), Some(token)) => format!("certificate {name}, join token {}", token.short()),
+        (Some(name), None) => format!("certificate {name}"),
+        (None, _) => "anybody".to_owned(),
+    };
+    let what = format!("enter as node {id} ({})", bounded(&new.name));
+    let (from, outcome) = (bounded(&new.cluster), Some("done".to_owned()));
+    tracing::info!(who, from, what, outcome, "audit");
+    let record = AuditRecord { id: entry, at_ms: now_ms, who, from, node: node.id(), what, outcome };
+    // Without its record the node has to ask again, which does no harm.
+    match decide(node, &Command::Audit(record), deadline).await {
+        Answer::Noted => Answer::Entered(id),
+        _ => Answer::NotNow,
+    }
+}
+
+/// Has the metadata group decide.
+pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> Answer {
+    match node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
+        Ok(appended) => machine::decode_outcome(&appended.answer).map_or(Answer::NotNow, Answer::of),
+        Err(_) => Answer::NotNow,
+    }
+}
+
+/// As much of what a stranger says as an audit should keep.
+fn bounded(text: &str) -> String {
+    text.chars().filter(|letter| !letter.is_control()).take(100).collect()
+}

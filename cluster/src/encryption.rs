@@ -1,0 +1,105 @@
+//! Ends plain text between nodes once all members have certificates, as the feature level rises once all understand it.
+//!
+//! Until then a node with a certificate speaks TLS where it can, and an operator can go back. The metadata's leader tries each member's
+//! certificate itself, so that a wrong file cannot shut its node out, and writes down the names that it has seen.
+
+use crate::config::{Config, PROTECTION_LEVEL};
+use crate::ids::{GroupId, NodeId};
+use crate::membership::command::{Command, Standing};
+use crate::membership::protection::{JoinToken, invitation};
+use crate::membership::state::State;
+use crate::node::Node;
+use crate::secret::SecretHash;
+use crate::steward;
+use crate::transport::try_certificates;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How long nodes that create a cluster together have to enter it, in ms. They all ran a moment ago.
+const INVITED_FOR_MS: u64 = 3_600_000;
+
+/// Runs on a node that has a certificate.
+pub async fn run(node: Arc<Node>) {
+    let mut last_reason = String::new();
+    loop {
+        let state = node.state();
+        node.trust.set_may_be_behind(may_be_behind(&node, &state));
+        let is_due = !state.protection.is_encrypted() && state.features.level >= PROTECTION_LEVEL;
+        if is_due && node.leaderships.of(GroupId::METADATA).is_some() {
+            match certified(&node, &state).await {
+                Ok(certified) => {
+                    let invitations = invitations(&node, &state);
+                    steward::propose(&node, &Command::Encrypt { certified, invitations }).await;
+                    if node.state().protection.is_encrypted() {
+                        tracing::info!("all nodes have certificates: plain text between them is refused from now on");
+                    }
+                }
+                Err(reason) if reason != last_reason => {
+                    tracing::warn!(%reason, "nodes may still talk in plain text");
+                    last_reason = reason;
+                }
+                Err(_) => {}
+            }
+        }
+        tokio::time::sleep(node.config().report_interval).await;
+    }
+}
+
+/// An error if the other nodes would refuse this one for its certificate, or for having none.
+pub fn check_own(config: &Config, state: &State, id: NodeId) -> Result<(), String> {
+    match (state.protection.certified.get(&id), config.tls.as_ref().map(|tls| tls.certificate())) {
+        (Some(name), None) => Err(format!(
+            "the nodes of this cluster talk by TLS only: start this one with --cluster-ca and a certificate for {name}"
+        )),
+        (Some(name), Some(own)) if !own.has_name(name) => Err(format!(
+            "node {id} needs a certificate for {name}, and was given one for {}",
+            own.name.unwrap_or_default()
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// A node can only have entered with a majority of the voters, so one of any majority knows of it.
+fn may_be_behind(node: &Node, state: &State) -> bool {
+    let voters = node.replica_of(GroupId::METADATA).map(|replica| replica.view().all_voters()).unwrap_or_default();
+    let progress = node.reports.progress(node.config().alive_timeout);
+    let heard = voters.iter().filter(|voter| **voter == node.id() || progress.contains_key(voter)).count();
+    2 * heard <= voters.len() || progress.values().any(|other| other.nodes > state.nodes.len() as u64)
+}
+
+/// The name in each node's certificate; the error says which node is in the way.
+async fn certified(node: &Node, state: &State) -> Result<BTreeMap<NodeId, String>, String> {
+    let progress = node.reports.progress(node.config().alive_timeout);
+    // A node that was removed may still hold replicas.
+    let present = state.nodes.keys().filter(|id| state.standing(**id) != Standing::Left || node.is_alive(**id));
+    let others: Vec<NodeId> = present.copied().filter(|id| *id != node.id()).collect();
+    if let Some(id) = others.iter().find(|id| !progress.get(id).is_some_and(|other| other.has_certificate)) {
+        return Err(format!("node {id} has no certificate yet, or is away"));
+    }
+    let own = node.config().tls.as_ref().ok_or("this node has no certificate")?.certificate();
+    let mut certified = BTreeMap::from([(node.id(), own.name.unwrap_or_default())]);
+    for id in others {
+        let address = node.machine.address(id).unwrap_or_default();
+        let tried = try_certificates(node.environment(), node.transport().gate(), &address).await;
+        match tried.map_err(|why| format!("node {id}: {why}"))? {
+            (other, _) if (other.cluster, other.node) != (node.cluster, id) => {
+                return Err(format!("another node answers at the address of node {id}"));
+            }
+            (_, certificate) if certified.values().any(|name| certificate.has_name(name)) => {
+                return Err(format!(
+                    "node {id} has the certificate of another node: each needs its own first DNS name"
+                ));
+            }
+            (_, certificate) => drop(certified.insert(id, certificate.name.unwrap_or_default())),
+        }
+    }
+    Ok(certified)
+}
+
+/// Nodes that create a cluster together can have no token, because nobody could have made one.
+fn invitations(node: &Node, state: &State) -> Vec<(SecretHash, JoinToken)> {
+    let token = JoinToken { expires_ms: node.environment().clock.now_ms() + INVITED_FOR_MS, uses: 1 };
+    let others =
+        node.config().join.iter().filter(|address| state.nodes.len() == 1 && **address != node.address.cluster);
+    others.map(|address| (invitation(address), token)).collect()
+}

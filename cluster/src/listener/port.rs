@@ -1,0 +1,142 @@
+//! From an accepted stream to a connection that a protocol serves.
+
+use super::stream::WatchedStream;
+use crate::environment::{Listener, Stream, Tasks};
+use crate::tls::{Certificate, Tls};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{sleep, timeout};
+
+/// Wait after a failed accept. Usually there is no file descriptor left, until something else is closed.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// What is spoken on a port.
+pub trait Protocol: Send + Sync + 'static {
+    /// Serves a connection to its end. It has to decide what a peer may do without encryption, and how to end when the node stops.
+    fn serve(self: Arc<Self>, connection: Connection) -> impl Future<Output = ()> + Send;
+
+    /// Called for a connection that is not served. Anybody can cause this, as often as they like.
+    fn dropped(&self, address: &str, why: &Dropped);
+}
+
+/// A port and its limits.
+pub struct Port {
+    /// Where connections come from.
+    pub listener: Arc<dyn Listener>,
+    /// With it, a peer that begins a handshake gets one.
+    pub tls: Option<Tls>,
+    /// One permit for each connection.
+    pub places: Arc<Semaphore>,
+    /// Connections without a place that the protocol gets at a time, to tell them so. Further ones are closed at once.
+    pub refusals_max: usize,
+    /// With TLS, how long the first byte and the handshake may take together.
+    pub handshake_timeout: Duration,
+    /// How long a peer may take nothing of what is written to it.
+    pub write_stall_timeout: Duration,
+    /// Becomes true when no more connections are to be accepted.
+    pub stopped: watch::Receiver<bool>,
+}
+
+/// A connection that was accepted.
+pub struct Connection {
+    /// Its bytes, decrypted.
+    pub stream: WatchedStream<Box<dyn Stream>>,
+    /// The peer's address.
+    pub address: String,
+    /// What protects it.
+    pub encryption: Encryption,
+    /// Whether all places were taken, so that it is only to be refused.
+    pub is_over_limit: bool,
+    /// The connection counts against the port's limits until this is dropped.
+    pub place: OwnedSemaphorePermit,
+}
+
+/// What protects a connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Encryption {
+    /// Nothing.
+    Plain,
+    /// TLS, with the peer's certificate where it has to show one.
+    Tls(Option<Certificate>),
+}
+
+/// Why a connection is not served.
+#[derive(Debug, thiserror::Error)]
+pub enum Dropped {
+    /// The system did not hand it over.
+    #[error("accepting it failed: {0}")]
+    Accept(io::Error),
+    /// There is no room for it.
+    #[error("too many connections")]
+    TooMany,
+    /// Its handshake failed, or took too long.
+    #[error("no TLS handshake: {0}")]
+    Handshake(io::Error),
+}
+
+impl Port {
+    /// Accepts connections until the port is stopped, and gives each a task with this name.
+    pub async fn run(self, tasks: Tasks, name: &'static str, protocol: Arc<impl Protocol>) {
+        let (mut stopped, refusals) = (self.stopped.clone(), Arc::new(Semaphore::new(self.refusals_max)));
+        let Port { listener, places, tls, handshake_timeout, write_stall_timeout, .. } = self;
+        let opening = Arc::new(Opening { tls, handshake_timeout, write_stall_timeout, stopped: stopped.clone() });
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                _ = stopped.wait_for(|is_stopped| *is_stopped) => return,
+                accepted = listener.accept() => accepted,
+            };
+            let (stream, address) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    protocol.dropped("-", &Dropped::Accept(error));
+                    sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+            let place = places.clone().try_acquire_owned();
+            let is_over_limit = place.is_err();
+            let Ok(place) = place.or_else(|_| refusals.clone().try_acquire_owned()) else {
+                protocol.dropped(&address, &Dropped::TooMany);
+                continue;
+            };
+            let (opening, protocol) = (opening.clone(), protocol.clone());
+            tasks.spawn(name, async move {
+                match opening.open(stream).await {
+                    Ok((stream, encryption)) => {
+                        protocol.serve(Connection { stream, address, encryption, is_over_limit, place }).await;
+                    }
+                    Err(error) => protocol.dropped(&address, &Dropped::Handshake(error)),
+                }
+            });
+        }
+    }
+}
+
+/// What a connection's task needs of its port.
+struct Opening {
+    tls: Option<Tls>,
+    handshake_timeout: Duration,
+    write_stall_timeout: Duration,
+    stopped: watch::Receiver<bool>,
+}
+
+impl Opening {
+    async fn open(&self, stream: Box<dyn Stream>) -> io::Result<(WatchedStream<Box<dyn Stream>>, Encryption)> {
+        let watched = |stream| WatchedStream::new(stream, self.write_stall_timeout);
+        let Some(tls) = &self.tls else { return Ok((watched(stream), Encryption::Plain)) };
+        let mut stopped = self.stopped.clone();
+        // Boxed, or every connection's task would keep the room of a handshake.
+        let accepted = tokio::select! {
+            biased;
+            accepted = timeout(self.handshake_timeout, Box::pin(tls.accept(stream))) => accepted??,
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => return Err(io::Error::other("the node stops")),
+        };
+        Ok(match accepted {
+            Ok((stream, certificate)) => (watched(stream), Encryption::Tls(certificate)),
+            Err(plain) => (watched(plain), Encryption::Plain),
+        })
+    }
+}

@@ -1,0 +1,211 @@
+//! From the files of an operator to the settings of rustls.
+
+use super::certificate::Certificate;
+use super::error::{Error, flaw};
+use crate::environment::WallClock;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::time_provider::TimeProvider;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use std::fmt;
+use std::sync::Arc;
+
+const VERSIONS: &str = "ring has what these versions of TLS need";
+
+/// The contents of the files of a port.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Pem {
+    /// The own certificate, followed by any intermediate ones.
+    pub certificate: Vec<u8>,
+    /// Its private key.
+    pub key: Vec<u8>,
+    /// The CAs one of which must have signed a peer's certificate; `None` if peers need none.
+    pub authority: Option<Vec<u8>>,
+}
+
+/// Who is at the other end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Clients of HTTP.
+    Http,
+    /// Other nodes, in both directions.
+    Nodes,
+}
+
+/// What is made of a [`Pem`].
+pub(super) struct Configuration {
+    pub certificate: Certificate,
+    pub server: Arc<ServerConfig>,
+    /// Only for [`Purpose::Nodes`].
+    pub client: Option<Arc<ClientConfig>>,
+}
+
+/// The algorithms that all of this program uses.
+pub fn provider() -> Arc<CryptoProvider> {
+    #[allow(deprecated, reason = "it has no post-quantum key exchange; Cargo.toml says why it is used")]
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+impl Configuration {
+    /// An expired certificate is no error: a node has to run for its successor to be noticed.
+    pub fn new(purpose: Purpose, pem: &Pem, clock: &WallClock) -> Result<Configuration, Error> {
+        let (provider, time) = (provider(), Arc::new(Time(clock.clone())));
+        let (own, certificate) = certified_key(pem, &provider)?;
+        let roots = pem.authority.as_deref().map(roots).transpose()?;
+        let callers = match &roots {
+            Some(roots) => WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+                .build()
+                .map_err(|error| Error::Authority(error.to_string()))?,
+            None => WebPkiClientVerifier::no_client_auth(),
+        };
+        let resolver = Arc::new(SingleCertAndKey::from(own.clone()));
+        let server = ServerConfig::builder_with_details(provider.clone(), time.clone());
+        let server = server.with_safe_default_protocol_versions().expect(VERSIONS);
+        let mut server = server.with_client_cert_verifier(callers.clone()).with_cert_resolver(resolver.clone());
+        // A resumed session would outlast the certificate that it began with.
+        if roots.is_some() {
+            (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        }
+        if purpose == Purpose::Http {
+            server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            return Ok(Configuration { certificate, server: Arc::new(server), client: None });
+        }
+        let roots = roots.ok_or_else(|| Error::Authority("nodes need a CA to recognise each other".to_owned()))?;
+        let callees = Arc::new(AnyHost { roots, algorithms: provider.signature_verification_algorithms });
+        check_own(&own.cert, &certificate, &callees, &*callers)?;
+        let client = ClientConfig::builder_with_details(provider, time);
+        let client = client.with_protocol_versions(&[&rustls::version::TLS13]).expect(VERSIONS);
+        let mut client =
+            client.dangerous().with_custom_certificate_verifier(callees).with_client_cert_resolver(resolver);
+        client.resumption = Resumption::disabled();
+        Ok(Configuration { certificate, server: Arc::new(server), client: Some(Arc::new(client)) })
+    }
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Vec<_> = CertificateDer::pem_slice_iter(without_byte_order_mark(pem))
+        .collect::<Result<_, _>>()
+        .map_err(|_| "it is damaged or cut off")?;
+    match all.is_empty() {
+        true => Err("it has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----".to_owned()),
+        false => Ok(all),
+    }
+}
+
+fn without_byte_order_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
+}
+
+/// No error of a parser is passed on, because it may quote the key.
+fn certified_key(pem: &Pem, provider: &CryptoProvider) -> Result<(Arc<CertifiedKey>, Certificate), Error> {
+    let chain = certificates(&pem.certificate).map_err(Error::Certificate)?;
+    let certificate = Certificate::read(&chain[0])
+        .ok_or_else(|| Error::Certificate("it is no X.509 certificate of version 3".to_owned()))?;
+    let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&pem.key))
+        .map_err(|_| Error::Key("it has no private key in PEM, or one with a passphrase".to_owned()))?;
+    let own = CertifiedKey::from_der(chain, key, provider).map_err(|error| match error {
+        rustls::Error::InconsistentKeys(_) => Error::Key("it is the key of another certificate".to_owned()),
+        _ => Error::Key("it is not RSA of 2,048 to 4,096 bits, ECDSA P-256 or P-384, or Ed25519".to_owned()),
+    })?;
+    Ok((Arc::new(own), certificate))
+}
+
+fn roots(pem: &[u8]) -> Result<Arc<RootCertStore>, Error> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(pem).map_err(Error::Authority)? {
+        roots.add(certificate).map_err(|_| Error::Authority("one of its certificates cannot be read".to_owned()))?;
+    }
+    Ok(Arc::new(roots))
+}
+
+/// Judges a node's certificate as the others will, so that a wrong file is noticed where it is. Its time is left to them.
+fn check_own(
+    chain: &[CertificateDer<'_>],
+    certificate: &Certificate,
+    callees: &AnyHost,
+    callers: &dyn ClientCertVerifier,
+) -> Result<(), Error> {
+    if certificate.name.is_none() {
+        return Err(Error::Certificate("it has no DNS name among its subject alternative names".to_owned()));
+    }
+    let (own, between, then) = (&chain[0], &chain[1..], UnixTime::since_unix_epoch(certificate.expires));
+    match callees.verify(own, between, then).and_then(|()| callers.verify_client_cert(own, between, then)) {
+        Ok(_) | Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { .. })) => Ok(()),
+        Err(rustls::Error::InvalidCertificate(why)) => Err(Error::Certificate(format!("it {}", flaw(&why)))),
+        Err(other) => Err(Error::Certificate(other.to_string())),
+    }
+}
+
+/// Accepts what the cluster's CA has signed, at any address: nodes move. Which node it is for is checked when that has said its id.
+#[derive(Debug)]
+struct AnyHost {
+    roots: Arc<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl AnyHost {
+    fn verify(
+        &self,
+        own: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), rustls::Error> {
+        let own = ParsedCertificate::try_from(own)?;
+        verify_server_cert_signed_by_trust_anchor(&own, &self.roots, between, now, self.algorithms.all)
+    }
+}
+
+impl ServerCertVerifier for AnyHost {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.verify(own, between, now).map(|()| ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+struct Time(WallClock);
+
+impl TimeProvider for Time {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(self.0.since_epoch()))
+    }
+}
+
+impl fmt::Debug for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the node's clock")
+    }
+}

@@ -1,0 +1,94 @@
+//! The certificate that a port uses now, and handshakes with it.
+
+use super::certificate::Certificate;
+use super::configuration::{Configuration, Pem, Purpose};
+use super::error::{Error, explained};
+use crate::environment::{Stream, WallClock, read_lock, write_lock};
+use rustls::CommonState;
+use rustls::pki_types::ServerName;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, RwLock};
+use std::{fmt, io};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+/// rustls reads 4 KiB at a time, which would be a system call each without a buffer.
+const BUFFER_BYTES: usize = 32 * 1024;
+
+/// The first byte of a handshake of TLS, and of neither HTTP nor a frame.
+pub const HANDSHAKE: u8 = 22;
+
+/// An encrypted stream, and the peer's certificate if it was asked for one.
+type Encrypted = (Box<dyn Stream>, Option<Certificate>);
+
+/// The certificate of a port, and whom it trusts. Clones are the same.
+#[derive(Clone)]
+pub struct Tls {
+    purpose: Purpose,
+    clock: WallClock,
+    current: Arc<RwLock<Configuration>>,
+}
+
+impl Tls {
+    /// Checks that the files belong together.
+    pub fn new(purpose: Purpose, pem: &Pem, clock: &WallClock) -> Result<Tls, Error> {
+        let current = Arc::new(RwLock::new(Configuration::new(purpose, pem, clock)?));
+        Ok(Tls { purpose, clock: clock.clone(), current })
+    }
+
+    /// Uses other files for new connections. After an error all is as before.
+    pub fn replace(&self, pem: &Pem) -> Result<(), Error> {
+        let next = Configuration::new(self.purpose, pem, &self.clock)?;
+        let name = self.certificate().name.filter(|_| self.purpose == Purpose::Nodes);
+        if let Some(name) = name.filter(|name| !next.certificate.has_name(name)) {
+            return Err(Error::Certificate(format!(
+                "its first DNS name is not {name}, by which the others know this node"
+            )));
+        }
+        *write_lock(&self.current) = next;
+        Ok(())
+    }
+
+    /// The own certificate.
+    pub fn certificate(&self) -> Certificate {
+        read_lock(&self.current).certificate.clone()
+    }
+
+    /// Waits for the first byte, and answers the handshake if it begins one. Otherwise the stream comes back as the inner error.
+    pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Result<Encrypted, Box<dyn Stream>>> {
+        let mut stream = BufReader::with_capacity(BUFFER_BYTES, stream);
+        if stream.fill_buf().await?.first() != Some(&HANDSHAKE) {
+            return Ok(Err(Box::new(stream)));
+        }
+        let acceptor = TlsAcceptor::from(read_lock(&self.current).server.clone());
+        let stream = acceptor.accept(stream).await.map_err(explained)?;
+        let certificate = peer(stream.get_ref().1);
+        Ok(Ok((Box::new(stream), certificate)))
+    }
+
+    /// Begins a handshake with another node.
+    pub(crate) async fn connect(&self, stream: Box<dyn Stream>) -> io::Result<Encrypted> {
+        let config = read_lock(&self.current).client.clone().expect("only the port for nodes connects");
+        // rustls wants a name, which is neither sent nor compared.
+        let nobody = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
+        let connecting = TlsConnector::from(config).connect(nobody, BufReader::with_capacity(BUFFER_BYTES, stream));
+        let stream = connecting.await.map_err(explained)?;
+        let certificate = peer(stream.get_ref().1);
+        Ok((Box::new(stream), certificate))
+    }
+
+    /// Rewords the error of the first read after [`Tls::connect`]: only then does a caller learn that its certificate is refused.
+    pub(crate) fn explain(error: io::Error) -> io::Error {
+        explained(error)
+    }
+}
+
+fn peer(connection: &CommonState) -> Option<Certificate> {
+    Certificate::read(connection.peer_certificates()?.first()?)
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.certificate().fmt(f)
+    }
+}

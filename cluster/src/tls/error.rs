@@ -1,0 +1,46 @@
+//! Why files make no certificate, and why a handshake has failed, in words for operators.
+
+use rustls::{AlertDescription, CertificateError};
+use std::io;
+
+/// Why certificates cannot be used or made.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The certificate's file is at fault.
+    #[error("{0}")]
+    Certificate(String),
+    /// The private key's file is at fault.
+    #[error("{0}")]
+    Key(String),
+    /// The CA's file is at fault.
+    #[error("{0}")]
+    Authority(String),
+}
+
+/// Rewords an error of a handshake, if it is one of TLS.
+pub(super) fn explained(error: io::Error) -> io::Error {
+    let Some(refusal) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else { return error };
+    let why = match refusal {
+        rustls::Error::InvalidCertificate(why) => format!("its certificate {}", flaw(why)),
+        rustls::Error::NoCertificatesPresented => "it has shown no certificate".to_owned(),
+        rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            "it says that this node's certificate has expired".to_owned()
+        }
+        rustls::Error::AlertReceived(alert) => format!("it refuses this node's certificate or settings ({alert:?})"),
+        other => format!("TLS failed: {other}"),
+    };
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Continues "the certificate".
+pub(super) fn flaw(why: &CertificateError) -> String {
+    match why {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => "is not signed by the CA".to_owned(),
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired".to_owned(),
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => "is not valid yet".to_owned(),
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "lacks an extended key usage: nodes need serverAuth and clientAuth, clients the second".to_owned()
+        }
+        other => format!("is refused: {other}"),
+    }
+}

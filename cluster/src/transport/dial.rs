@@ -1,0 +1,102 @@
+//! Connects to an address, through TLS if this node has a certificate, and says hello.
+
+use super::gate::Gate;
+use super::handshake::{Hello, Welcome, greet};
+use super::limits::Limits;
+use super::reader::{Buffers, FrameReader, ReadError};
+use super::shared::with_sources;
+use super::stats::Counters;
+use crate::environment::{Environment, Stream};
+use crate::listener::Encryption;
+use crate::tls::Tls;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use tokio::io::{ReadHalf, WriteHalf};
+use tokio::time::timeout;
+
+/// What dialling needs.
+pub(super) struct Dialler<'a> {
+    pub environment: &'a Environment,
+    pub gate: &'a Gate,
+    pub limits: &'a Limits,
+    pub buffers: &'a Arc<Buffers>,
+    pub counters: &'a Counters,
+}
+
+/// A connection on which both sides have accepted each other.
+pub(super) struct Dialled {
+    pub reader: FrameReader<ReadHalf<Box<dyn Stream>>>,
+    pub writer: WriteHalf<Box<dyn Stream>>,
+    pub welcome: Welcome,
+    pub encryption: Encryption,
+}
+
+/// Why there is no connection.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DialError {
+    #[error("connecting failed")]
+    Connect(#[source] io::Error),
+    #[error("it does not answer TLS: has it been given --cluster-ca and a certificate?")]
+    NoTls,
+    #[error(transparent)]
+    Certificate(io::Error),
+    #[error("the handshake failed")]
+    Handshake(#[source] ReadError),
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl Dialler<'_> {
+    /// Falls back to plain text as long as the cluster allows that, so that certificates can be brought to one node after the other.
+    pub(super) async fn dial(&self, address: &str, hello: &Hello) -> Result<Dialled, DialError> {
+        match self.dial_once(address, hello, self.gate.tls()).await {
+            Err(error @ (DialError::NoTls | DialError::Certificate(_))) if self.gate.allows_plain() => {
+                tracing::debug!(address, reason = %with_sources(&error), "going on in plain text");
+                self.dial_once(address, hello, None).await
+            }
+            dialled => dialled,
+        }
+    }
+
+    pub(super) async fn dial_once(
+        &self,
+        address: &str,
+        hello: &Hello,
+        tls: Option<&Tls>,
+    ) -> Result<Dialled, DialError> {
+        let connected = timeout(self.limits.connect_timeout, self.environment.network.connect(address)).await;
+        let stream = connected.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).map_err(DialError::Connect)?;
+        let (stream, encryption) = match tls {
+            Some(tls) => self.encrypt(tls, stream).await?,
+            None => (stream, Encryption::Plain),
+        };
+        let (reader, mut writer) = tokio::io::split(stream);
+        let mut reader = FrameReader::new(reader, self.limits, self.buffers);
+        let welcome = match greet(&mut reader, &mut writer, hello, self.limits, self.counters).await {
+            Err(ReadError::Io(error)) if tls.is_some() && error.kind() == ErrorKind::InvalidData => {
+                return Err(DialError::Certificate(Tls::explain(error)));
+            }
+            welcome => welcome.map_err(DialError::Handshake)?,
+        };
+        if let Some(reason) = welcome.refusal(hello) {
+            return Err(DialError::Refused(reason));
+        }
+        match self.gate.check(Some(welcome.identity), &encryption) {
+            Ok(()) => Ok(Dialled { reader, writer, welcome, encryption }),
+            Err(_) => {
+                Err(DialError::Refused(format!("it has not shown the certificate of node {}", welcome.identity.node)))
+            }
+        }
+    }
+
+    async fn encrypt(&self, tls: &Tls, stream: Box<dyn Stream>) -> Result<(Box<dyn Stream>, Encryption), DialError> {
+        let time_limit = self.limits.handshake_timeout;
+        match timeout(time_limit, Box::pin(tls.connect(stream))).await {
+            Ok(Ok((stream, certificate))) => Ok((stream, Encryption::Tls(certificate))),
+            Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => Err(DialError::Certificate(error)),
+            // A node without a certificate takes the handshake for a malformed frame, and closes.
+            Ok(Err(_)) => Err(DialError::NoTls),
+            Err(_) => Err(DialError::Handshake(ReadError::Idle(time_limit))),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The gate of the HTTP port, what it hands to handlers, and the routes of keys, join tokens and the audit.
+
+mod audit;
+mod caller;
+mod gate;
+mod keys;
+mod rules;
+mod tokens;
+
+pub use audit::{Audit, AuditAnswer, AuditEntry};
+pub use caller::{Caller, presented_secret};
+pub use gate::KeyGate;
+pub use keys::{KeyAnswer, KeyChange, KeyRequest, KeysAnswer};
+pub use tokens::{JoinTokenAnswer, JoinTokenRequest, TokensRevoked};
+
+use crate::http::Endpoints;
+use axum::Router;
+use axum::routing::{delete, get, post};
+use utoipa::OpenApi;
+
+/// The routes of this module.
+pub fn endpoints(gate: KeyGate) -> Endpoints {
+    let routes = Router::new()
+        .route("/v1/keys", get(keys::list_keys).post(keys::create_key))
+        .route("/v1/keys/{name}", delete(keys::remove_key))
+        .route("/v1/join-tokens", post(tokens::create_join_token).delete(tokens::revoke_join_tokens))
+        .route("/v1/audit", get(audit::read_audit))
+        .with_state(gate);
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+}
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(keys::list_keys, keys::create_key, keys::remove_key, tokens::create_join_token, tokens::revoke_join_tokens,
+        audit::read_audit),
+    tags((name = "access", description = "Who may do what, and who did"))
+)]
+struct Api;

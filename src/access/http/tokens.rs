@@ -1,0 +1,100 @@
+//! The routes that make and revoke join tokens.
+
+use super::audit::Audit;
+use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
+use super::keys::expiry;
+use crate::http::{Problem, read_json};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use cluster::{AppendError, JoinToken, Secret};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use utoipa::ToSchema;
+
+/// What a join token begins with.
+const TOKEN_PREFIX: &str = "hm_join_";
+
+/// The limits of a join token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JoinTokenRequest {
+    /// After how long it ends.
+    #[schema(example = "1h")]
+    pub expires: String,
+    /// How many nodes it lets in.
+    #[schema(minimum = 1, maximum = 4294967295u32, example = 1)]
+    pub uses: u32,
+}
+
+/// A new join token.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct JoinTokenAnswer {
+    /// It is shown only here.
+    pub token: String,
+    /// What the audit calls it.
+    pub id: String,
+    /// When it ends.
+    pub expires: String,
+}
+
+/// What was revoked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TokensRevoked {
+    /// Tokens that could still have let a node in.
+    pub revoked: u64,
+}
+
+/// Makes a token that lets new nodes into a cluster whose nodes have certificates.
+#[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
+    (status = 200, description = "The token", body = JoinTokenAnswer),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`not_encrypted`, `too_many_tokens`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+))]
+pub(super) async fn create_join_token(
+    State(gate): State<KeyGate>,
+    audit: Audit,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<JoinTokenAnswer>, Problem> {
+    let JoinTokenRequest { expires, uses } = read_json(&headers, body).await?;
+    let token = JoinToken { expires_ms: expiry(&expires, gate.environment().clock.now_ms())?, uses };
+    if uses == 0 {
+        return Err(Problem::bad_parameter("uses", "must be at least 1"));
+    }
+    let access = gate.updated_cluster()?.access();
+    if !access.is_encrypted() {
+        let detail = "nodes talk in plain text, where a token would protect nothing: give all of them --cluster-ca and a certificate first";
+        return Err(Problem::new(StatusCode::CONFLICT, "not_encrypted", detail));
+    }
+    let secret = Secret::draw(TOKEN_PREFIX, &*gate.environment().entropy);
+    let (id, expires) = (secret.hash().short(), written(token.expires_ms));
+    audit.begin(&format!("create join token {id}: {uses} uses until {expires}"), false).await?;
+    if !access.add_token(secret.hash(), token, Instant::now() + DECISION_TIMEOUT).await.map_err(undecided)? {
+        let detail = "the cluster has as many join tokens as it can until some expire";
+        return Err(Problem::new(StatusCode::CONFLICT, "too_many_tokens", detail));
+    }
+    Ok(Json(JoinTokenAnswer { token: secret.reveal().to_owned(), id, expires }))
+}
+
+/// Revokes all join tokens. Nodes that have entered stay.
+#[utoipa::path(delete, path = "/v1/join-tokens", tag = "access", responses(
+    (status = 200, description = "None is valid any more", body = TokensRevoked),
+    (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+))]
+pub(super) async fn revoke_join_tokens(
+    State(gate): State<KeyGate>,
+    audit: Audit,
+) -> Result<Json<TokensRevoked>, Problem> {
+    let access = gate.updated_cluster()?.access();
+    audit.begin("revoke all join tokens", false).await?;
+    let revoked = access.revoke_tokens(Instant::now() + DECISION_TIMEOUT).await.map_err(undecided)?;
+    Ok(Json(TokensRevoked { revoked: revoked as u64 }))
+}
+
+fn undecided(error: AppendError) -> Problem {
+    Problem::unavailable(error.to_string(), RETRY_AFTER)
+}

@@ -1,0 +1,221 @@
+//! Keys, their scopes and quotas, and the audit.
+
+use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three};
+use serde_json::Value;
+
+const NOON: &str = "2026-01-01T12:00:00Z";
+const JSON: (&str, &str) = ("content-type", "application/json");
+
+/// Runs a command at a node, with a key unless that is empty. Returns its exit code, stdout and stderr.
+fn run(node: &Node, key: &str, line: &str) -> (i32, String, String) {
+    let mut arguments: Vec<&str> = line.split(' ').chain(["--server", &node.http]).collect();
+    if !key.is_empty() {
+        arguments.extend(["--key", key]);
+    }
+    let ran = hourmark(&arguments);
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    (ran.status.code().unwrap(), text(&ran.stdout), text(&ran.stderr))
+}
+
+fn create(node: &Node, admin: &str, what: &str) -> String {
+    let (code, secret, told) = run(node, admin, &format!("key create {what}"));
+    assert!(code == 0 && secret.starts_with("hm_") && !told.contains(&secret), "{told}");
+    secret
+}
+
+fn ask(node: &Node, key: &str, line: &str, body: &str) -> Answer {
+    let ((method, path), bearer) = (line.split_once(' ').unwrap(), format!("Bearer {key}"));
+    let is_events = path == "/v1/events";
+    let headers =
+        [("authorization", bearer.as_str()), if is_events { ("content-type", "application/x-ndjson") } else { JSON }];
+    request(&node.http, method, path, &headers[usize::from(key.is_empty())..], body.as_bytes()).unwrap()
+}
+
+fn send(node: &Node, key: &str, apps: &[&str]) -> Answer {
+    ask(node, key, "POST /v1/events", &apps.iter().map(|app| event(app, NOON, "1")).collect::<String>())
+}
+
+/// Every operation of the description, with something in place of each parameter of its path.
+fn operations(description: &Value) -> Vec<String> {
+    let paths = description["paths"].as_object().unwrap().iter();
+    let operations = paths.flat_map(|(path, item)| item.as_object().unwrap().keys().map(move |method| (method, path)));
+    let filled = |path: &str| {
+        let segments = path.split('/').map(|segment| match segment {
+            "{hour}" => "2026-01-01T12",
+            _ if segment.starts_with('{') => "9",
+            _ => segment,
+        });
+        segments.collect::<Vec<_>>().join("/")
+    };
+    operations.map(|(method, path)| format!("{} {}", method.to_uppercase(), filled(path))).collect()
+}
+
+#[test]
+fn no_operation_passes_without_a_key_that_is_meant_for_it() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let all = operations(&node.get("/openapi.json").unwrap().body);
+    assert!(all.len() > 25, "{all:?}");
+    let writer = create(node, "", "writer --can write");
+    assert_eq!(send(node, "", &["9"]).status, 200, "the cluster is open until it has an admin key");
+    let admin = create(node, "", "ops --can admin");
+    let (reader, tenant) =
+        (create(node, &admin, "reader --can read"), create(node, &admin, "tenant --can admin --apps x*"));
+    let others = ["GET /openapi.json", "HEAD /metrics", "GET /nowhere", "PATCH /v1/events"].map(str::to_owned);
+    for line in all.iter().chain(&others).filter(|line| *line != "GET /healthz") {
+        let (without, wrong) = (ask(node, "", line, ""), ask(node, &admin[..admin.len() - 1], line, ""));
+        assert_eq!((without.status, wrong.status), (401, 401), "{line}");
+        assert!(without.header("www-authenticate").unwrap().starts_with("Basic"));
+    }
+    assert_eq!(ask(node, "", "GET /healthz", "").status, 200);
+    let passing = |key: &str| {
+        let is_let_in = |line: &&String| {
+            !["GET /", "GET /healthz", "GET /readyz"].contains(&line.as_str()) && ask(node, key, line, "").status != 403
+        };
+        all.iter().filter(is_let_in).map(String::as_str).collect::<Vec<_>>()
+    };
+    assert_eq!(passing(&writer), ["POST /v1/events"]);
+    assert!(
+        passing(&reader)
+            .iter()
+            .all(|line| line.starts_with("GET")
+                && !["keys", "audit", "quarantine"].iter().any(|word| line.contains(word)))
+    );
+    // Those that name the app 9 are refused. These name none, or fail for their parameters.
+    let unnamed = [
+        "DELETE /v1/apps",
+        "GET /v1/apps",
+        "POST /v1/erase",
+        "POST /v1/events",
+        "GET /v1/hours",
+        "GET /v1/hours/2026-01-01T12",
+        "GET /v1/summary",
+    ];
+    assert_eq!(passing(&tenant), unnamed);
+    assert_eq!(ask(node, &reader, "GET /v1/apps/9/hours/2026-01-01T12", "").body["count"], 1);
+}
+
+#[test]
+fn a_scope_holds_for_events_questions_lists_and_erasing() {
+    let cluster = single(&["--checkpoint-interval", "100ms"]);
+    let node = &cluster.nodes[0];
+    assert_eq!(run(node, "", "key create early --can admin --apps a*").0, 1, "it would close the cluster for good");
+    let admin = create(node, "", "ops --can admin");
+    let shop = create(node, &admin, "shop --can admin --apps cart,checkout*,search");
+    assert_eq!(
+        send(node, &admin, &["billing", "cart", "cart-2", "checkout", "checkout-eu", "login", "search"]).status,
+        200
+    );
+    assert_eq!(send(node, &shop, &["checkout", "cart-2"]).refusal(), (403, "app_not_allowed"));
+    assert_eq!(
+        ask(node, &shop, "GET /v1/apps/checkout/hours/2026-01-01T12", "").body["count"],
+        1,
+        "nothing of it counts"
+    );
+    for line in [
+        "GET /v1/apps/cart-2/hours/2026-01-01T12",
+        "GET /v1/summary?app_id=login",
+        "GET /v1/apps/%6Cogin/hours",
+        "DELETE /v1/apps?prefix=c",
+        "DELETE /v1/apps?all=true",
+        "DELETE /v1/apps/login?dry_run=true",
+    ] {
+        assert_eq!(ask(node, &shop, line, "").refusal(), (403, "app_not_allowed"), "{line}");
+    }
+    assert_eq!(ask(node, &shop, "POST /v1/erase", r#"{"ranges":[{"app_id":"cart"},{"app_id":"login"}]}"#).status, 403);
+    for limit in 1..=5 {
+        let (mut listed, mut cursor) = (Vec::new(), Some(String::new()));
+        while let Some(after) = cursor {
+            let page = ask(node, &shop, &format!("GET /v1/apps?limit={limit}&cursor={after}"), "").body;
+            listed
+                .extend(page["apps"].as_array().unwrap().iter().map(|app| app["app_id"].as_str().unwrap().to_owned()));
+            cursor = page["next"].as_str().map(str::to_owned);
+        }
+        assert_eq!(listed, ["cart", "checkout", "checkout-eu", "search"], "pages of {limit}");
+    }
+    assert_eq!(ask(node, &shop, "DELETE /v1/apps?prefix=checkout&dry_run=true", "").body["events"], 2);
+    assert_eq!(ask(node, &shop, "DELETE /v1/apps?prefix=checkout-&to=2026-02-01", "").body["events"], 1);
+    let audit = ask(node, &admin, "GET /v1/audit", "").body;
+    let records = audit["records"].as_array().unwrap().iter();
+    let told: Vec<String> = records
+        .map(|record| ["who", "what", "outcome"].map(|field| record[field].as_str().unwrap()).join(" | "))
+        .collect();
+    let expected = [
+        "anybody | create key early: admin for a* | refused: 409 Conflict",
+        "anybody | create key ops: admin for * | done",
+        "key ops | create key shop: admin for cart,checkout*,search | done",
+        "key shop | erase \"checkout-\"* to 2026-02-01T00 | done",
+    ];
+    assert_eq!(told, expected);
+}
+
+#[test]
+fn a_key_over_its_quota_is_refused_and_others_are_not() {
+    let cluster = single(&["--apps-max", "6"]);
+    let node = &cluster.nodes[0];
+    let (hasty, sprawling) = (
+        create(node, "", "hasty --can write --events-per-second 1"),
+        create(node, "", "sprawling --can write --new-apps-per-hour 2"),
+    );
+    assert_eq!(send(node, &hasty, &["a"; 500]).status, 200);
+    let refused = send(node, &hasty, &["a"]);
+    assert_eq!(refused.refusal(), (429, "over_quota"));
+    assert!((400..=500).contains(&refused.header("retry-after").unwrap().parse().unwrap()));
+    assert_eq!(send(node, &sprawling, &["a", "b", "c"]).status, 200);
+    assert_eq!(send(node, &sprawling, &["a", "d"]).refusal(), (429, "over_quota"));
+    assert_eq!(send(node, &sprawling, &["a", "b"]).status, 200);
+    eventually("room for six apps", || (send(node, "", &["d", "e", "f"]).status == 200).then_some(()));
+    assert_eq!(send(node, "", &["a", "g"]).refusal(), (429, "too_many_apps"));
+    assert_eq!(send(node, "", &["a", "f"]).status, 200);
+    assert_eq!(node.get("/v1/apps/a/hours/2026-01-01T12").unwrap().body["count"], 503);
+}
+
+#[test]
+fn keys_hold_on_every_node_at_once_and_after_a_restart() {
+    let mut cluster = three();
+    let nodes = &mut cluster.nodes;
+    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 3).then_some(()));
+    let admin = create(&nodes[0], "", "ops --can admin");
+    let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
+    let writer = create(&nodes[2], &admin, "writer --can write");
+    assert!(nodes.iter().all(|node| send(node, &writer, &["a"]).status == 200 && send(node, "", &["a"]).status == 401));
+    assert_eq!(run(&nodes[0], &admin, "key remove writer").0, 0);
+    assert!(nodes.iter().all(|node| send(node, &writer, &["a"]).refusal() == (401, "unknown_key")));
+    eventually("the end of a key", || {
+        (ask(&nodes[0], &brief, "GET /", "").refusal() == (401, "key_expired")).then_some(())
+    });
+    assert_eq!(run(&nodes[1], &admin, "verify").0, 0);
+
+    let (code, _, told) = run(&nodes[0], "", "status");
+    assert!(code == 2 && told.lines().count() == 1 && told.contains("HOURMARK_KEY"), "{told}");
+    let (code, _, told) = run(&nodes[0], &admin, &format!("key remove {writer}"));
+    assert!(code == 2 && !told.contains(&writer), "{told}");
+    for line in [format!("key list {writer}"), format!("status --server http://127.0.0.1:1/?key={writer}")] {
+        let (code, _, told) = run(&nodes[0], &admin, &line);
+        assert!(code == 2 && told.contains("***") && !told.contains(&writer), "{told}");
+    }
+    assert!(run(&nodes[0], &admin, "key remove ops").2.contains("--open"));
+    let listed = run(&nodes[2], &admin, "key list -o csv").1;
+    assert!(listed.contains("\nops,admin,*,") && !listed.contains("writer"), "{listed}");
+
+    nodes.iter_mut().for_each(|node| _ = node.signal("KILL"));
+    nodes[0].start();
+    assert_eq!(ask(&nodes[0], "", "GET /v1/apps?consistency=local", "").status, 401, "also without a majority");
+    nodes[1].start();
+    assert_eq!(run(&nodes[0], &admin, "key remove ops --open").0, 0);
+    assert_eq!(ask(&nodes[1], "", "GET /v1/keys", "").status, 200);
+    assert!(nodes.iter().all(|node| [&admin, &writer, &brief].iter().all(|secret| !node.told().contains(*secret))));
+}
+
+#[test]
+fn a_node_with_an_admin_key_of_its_own_is_closed_from_its_start() {
+    let own = "a-secret-of-the-settings";
+    let cluster = single(&["--admin-key", own]);
+    let node = &cluster.nodes[0];
+    assert_eq!(ask(node, "", "GET /v1/cluster", "").refusal(), (401, "key_required"));
+    let made = ask(node, own, "POST /v1/keys", r#"{"name":"curl","can":["read"]}"#).body;
+    let with_password = format!("http://anybody:{}@{}", made["secret"].as_str().unwrap(), node.http);
+    assert!(hourmark(&["verify", "--server", &with_password]).status.success());
+    let refused = hourmark(&["start", "--admin-key", "too-short"]);
+    assert!(refused.status.code() == Some(2) && !String::from_utf8_lossy(&refused.stderr).contains("too-short"));
+}

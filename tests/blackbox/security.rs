@@ -1,0 +1,201 @@
+//! Certificates on both ports, join tokens, and the accidents of operators.
+
+use crate::support::{Node, event, eventually, free_address, hourmark, single, three, turn};
+use serde_json::Value;
+use std::path::Path;
+
+/// The directory `certs` of a test.
+struct Certs(String);
+
+impl Certs {
+    fn make(directory: &Path, names: &[&str]) -> Certs {
+        let certs = Certs(directory.display().to_string());
+        assert!(hourmark(&[&["certs", "--dir", &certs.0], names].concat()).status.success());
+        certs
+    }
+
+    fn file(&self, name: &str) -> String {
+        format!("{}/{name}", self.0)
+    }
+
+    /// Has a node use a certificate for its HTTP port from its next start on.
+    fn for_http(&self, node: &mut Node, name: &str) {
+        node.set("--tls-cert", &self.file(&format!("{name}.pem")));
+        node.set("--tls-key", &self.file(&format!("{name}.key")));
+    }
+
+    fn for_both(&self, node: &mut Node, name: &str) {
+        self.for_http(node, name);
+        node.set("--cluster-ca", &self.file("ca.pem"));
+    }
+
+    /// Runs a command by https. Returns its stdout, or its stderr if it fails.
+    fn run(&self, node: &Node, words: &[&str]) -> Result<String, String> {
+        outcome(&[words, &["--server", &format!("https://{}", node.http), "--ca", &self.file("ca.pem")]].concat())
+    }
+
+    fn wait_encrypted(&self, node: &Node, nodes: usize) {
+        eventually("an encrypted cluster", || {
+            let status: Value = serde_json::from_str(&self.run(node, &["status"]).ok()?).unwrap();
+            let is_whole =
+                status["partitions"].as_array()?.iter().all(|it| it["replicas"].as_array().unwrap().len() == nodes);
+            (is_whole && status["nodes_encrypted"] == true).then_some(())
+        });
+    }
+}
+
+fn outcome(words: &[&str]) -> Result<String, String> {
+    let ran = hourmark(words);
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if ran.status.success() { Ok(text(&ran.stdout)) } else { Err(text(&ran.stderr)) }
+}
+
+#[track_caller]
+fn is_one_line(outcome: Result<String, String>, with: &str) {
+    let told = outcome.unwrap_err();
+    assert!(told.lines().count() == 1 && told.contains(with), "{told}");
+}
+
+#[test]
+fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
+    let mut cluster = single(&[]);
+    let (certs, node) =
+        (Certs::make(&cluster.directory.path().join("certs"), &["n1", "--client", "me"]), &mut cluster.nodes[0]);
+    let foreign = Certs::make(&cluster.directory.path().join("foreign"), &["--client", "me"]);
+    is_one_line(certs.run(node, &["status"]), "it does not speak TLS; try http://");
+    node.signal("TERM");
+    certs.for_http(node, "n1");
+    node.start();
+    certs.run(node, &["verify"]).unwrap();
+    is_one_line(outcome(&["status", "--server", &node.http]), "this port speaks TLS: use https://");
+    assert_eq!(node.get("/healthz").unwrap().status, 200);
+    is_one_line(foreign.run(node, &["status"]), "not signed by a CA that is trusted here");
+
+    Certs::make(certs.0.as_ref(), &["n1=", "--expires", "0"]);
+    let expired = eventually("the expired certificate", || certs.run(node, &["status"]).err());
+    is_one_line(Err(expired), "its certificate has expired");
+    is_one_line(outcome(&["certs", "--dir", &certs.0, "n1"]), "clients may need its hosts");
+    Certs::make(certs.0.as_ref(), &["n1="]);
+    eventually("the new certificate", || certs.run(node, &["status"]).ok());
+
+    node.signal("TERM");
+    node.set("--tls-client-ca", &certs.file("ca.pem"));
+    node.http = node.http.replace("127.0.0.1", "0.0.0.0");
+    node.set("--http-addr", &node.http.clone());
+    node.start();
+    node.http = node.http.replace("0.0.0.0", "127.0.0.1");
+    is_one_line(certs.run(node, &["status"]), "name one with --cert");
+    is_one_line(certs.run(node, &["status", "--cert", &foreign.file("me.pem")]), "it does not trust the CA");
+    let status = certs.run(node, &["status", "--cert", &certs.file("me.pem")]).unwrap();
+    assert!(
+        status.contains("anybody who reaches 0.0.0.0") && node.told().contains("anybody who reaches 0.0.0.0"),
+        "{status}"
+    );
+    if cfg!(target_os = "linux") {
+        node.http = node.http.replace("127.0.0.1", "127.0.0.2");
+        is_one_line(certs.run(node, &["status"]), "its certificate is for another host name");
+    }
+}
+
+#[test]
+fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
+    let mut cluster = three();
+    let directory = cluster.directory.path().to_owned();
+    let certs = Certs::make(&directory.join("certs"), &["n1", "n2", "n3", "n4", "n5"]);
+    for number in 0..3 {
+        let node = &mut cluster.nodes[number];
+        node.signal("TERM");
+        certs.for_both(node, &format!("n{}", number + 1));
+        node.set("--allow-plain-http", "true");
+        node.start();
+        cluster.wait_whole(3);
+        for (other, node) in cluster.nodes.iter().enumerate() {
+            node.post_surely("p", (3 * number + other) as u64, &event("a", "2026-01-01T12:00:00Z", "1"));
+        }
+    }
+    let first = &cluster.nodes[0];
+    certs.wait_encrypted(first, 3);
+    assert_eq!(eventually("a count", || first.get("/v1/apps/a/hours/2026-01-01T12")?.body["count"].as_u64()), 9);
+
+    let mut new = Node::new(&directory, "n4", Some(&first.cluster), &[]);
+    new.launch();
+    eventually("advice", || new.told().contains("it talks by TLS only").then_some(()));
+    new.signal("KILL");
+    certs.for_both(&mut new, "n4");
+    new.launch();
+    assert!(new.ended().contains("lets no node in without a join token"));
+    let token = certs.run(first, &["join-token"]).unwrap();
+    new.set("--join-token", &token);
+    new.start();
+    let mut late = Node::new(&directory, "n5", Some(&first.cluster), &["--join-token", &token]);
+    certs.for_both(&mut late, "n5");
+    late.launch();
+    assert!(late.ended().contains("is used up"));
+    assert!(certs.run(first, &["audit"]).unwrap().contains("certificate n4, join token"));
+
+    outcome(&["verify", "--server", &cluster.nodes[2].http]).unwrap();
+
+    let second = &mut cluster.nodes[1];
+    for extension in ["pem", "key"] {
+        std::fs::copy(certs.file(&format!("n3.{extension}")), certs.file(&format!("n2.{extension}"))).unwrap();
+    }
+    eventually("a warning", || second.told().contains("its first DNS name is not n2").then_some(()));
+    assert!(second.signal("TERM").success(), "it has gone on with the files of before");
+    second.launch();
+    assert!(second.ended().contains("node 2 needs a certificate for n2"));
+    assert!(cluster.nodes.iter().chain([&new, &late]).all(|node| !node.told().contains(&token)));
+}
+
+#[test]
+fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_advertise() {
+    let (_turn, directory) = (turn(), tempfile::tempdir().unwrap());
+    let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);
+    let mut nodes: Vec<Node> =
+        (0..3).map(|number| Node::new(directory.path(), &format!("n{number}"), None, &[])).collect();
+    let all: Vec<String> = nodes.iter().map(|node| node.cluster.clone()).collect();
+    for (number, node) in nodes.iter_mut().enumerate() {
+        certs.for_both(node, &format!("n{number}"));
+        node.set("--join", &all.join(","));
+        node.set("--cluster-addr", &all[number].replace("127.0.0.1", "0.0.0.0"));
+        node.set("--advertise-cluster-addr", &all[number]);
+        node.set("--advertise-http-addr", &node.http.replace("127.0.0.1", "localhost"));
+        node.launch();
+    }
+    certs.wait_encrypted(&nodes[0], 3);
+    let status = certs.run(&nodes[1], &["status"]).unwrap();
+    assert!(status.contains("\"localhost:") && !status.contains("0.0.0.0"), "{status}");
+
+    // It has lost its settings together with its directory.
+    nodes[0].signal("KILL");
+    let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "20s"]);
+    bare.set("--cluster-addr", &all[0]);
+    bare.launch();
+    assert!(bare.ended().contains("nodes with other settings of TLS call this node"));
+}
+
+#[test]
+fn a_first_node_that_has_lost_its_directory_takes_nothing() {
+    let mut cluster = three();
+    let data = cluster.directory.path().join("n1");
+    let first = &mut cluster.nodes[0];
+    first.signal("KILL");
+    std::fs::remove_dir_all(&data).unwrap();
+    first.set("--founding-wait", "20s");
+    first.launch();
+    assert!(first.ended().contains("start it again with --join"));
+    assert!(!data.join("identity").exists());
+
+    // The others are away while it starts.
+    cluster.nodes[1..].iter_mut().for_each(|node| _ = node.signal("KILL"));
+    cluster.nodes[0].set("--founding-wait", "1s");
+    cluster.nodes[0].start();
+    cluster.nodes[1].set("--join", &free_address());
+    cluster.nodes[1].start();
+    let first = &cluster.nodes[0];
+    let is_told = |answer: &crate::support::Answer| {
+        answer.body["detail"].as_str().is_some_and(|detail| detail.contains("--join"))
+    };
+    eventually("the refusal", || first.get("/readyz").filter(is_told));
+    let refused = first.post(&[], event("a", "2026-01-01T12:00:00Z", "1")).unwrap();
+    assert!(refused.status == 503 && is_told(&refused), "{refused:?}");
+}
