@@ -90,6 +90,8 @@ public final class Hourmark implements Closeable, Flushable {
                 .header("Content-Type", "application/x-ndjson")
                 .header("Hourmark-Producer", batch.identity().producer())
                 .header("Hourmark-Sequence", Long.toString(batch.identity().sequence()));
+        String key = System.getenv().getOrDefault("HOURMARK_KEY", "");
+        if (!key.isEmpty()) request.header("Authorization", "Bearer " + key);
         long deadline = System.nanoTime() + retryFor.toNanos();
         for (long backOffMs = 100; notBefore - deadline <= 0; backOffMs = Math.min(2 * backOffMs, 5000)) {
             TimeUnit.NANOSECONDS.sleep(notBefore - System.nanoTime());

@@ -75,6 +75,9 @@ func (c *Client) Flush() error {
 				return fmt.Errorf("%w: %w", ErrKept, err)
 			}
 			header.Set("Content-Type", "application/x-ndjson")
+			if key := os.Getenv("HOURMARK_KEY"); key != "" {
+				header.Set("Authorization", "Bearer "+key)
+			}
 			n := len(c.lines)
 			if n > batchEvents {
 				n = batchEvents

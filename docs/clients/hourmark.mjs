@@ -80,6 +80,7 @@ export class Client {
 
   async #deliver(identity, body) {
     const request = { method: "POST", headers: { "Content-Type": "application/x-ndjson", ...identity }, body, redirect: "manual" };
+    if (process.env.HOURMARK_KEY) request.headers.Authorization = `Bearer ${process.env.HOURMARK_KEY}`;
     const deadline = performance.now() + this.#retryMs;
     for (let backOff = 100; ; backOff = Math.min(2 * backOff, 5000)) {
       await sleep(Math.max(0, Math.min(this.#notBefore, deadline) - performance.now()));

@@ -79,6 +79,8 @@ class Client:
             connection = CONNECTIONS[url.scheme](url.netloc, timeout=ATTEMPT_SECONDS)
             try:
                 headers = {"Content-Type": "application/x-ndjson", **identity}
+                if key := os.environ.get("HOURMARK_KEY"):
+                    headers["Authorization"] = f"Bearer {key}"
                 connection.request("POST", f"{url.path}/v1/events?errors_max={BATCH_EVENTS}", body, headers)
                 response = connection.getresponse()
                 status, answer = response.status, response.read().decode(errors="replace")

@@ -35,6 +35,7 @@ SOURCES = Path(ROOT, "docs/clients")
 TOOLS = {"python": [], "node": ["node"], "go": ["go"], "java": ["javac", "java"]}
 BATCH = 1000
 PREFIX = "/behind/a/proxy"
+KEY = "what-the-proxy-asks-for"
 HOUR, TIME_MS = "2024-01-01T00", 1_704_067_200_000
 PATIENCE = 120  # seconds; only a failing run waits so long
 TIMER_SLACK = 0.01  # timers of whole milliseconds may round down
@@ -92,6 +93,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         arrived, proxy = time.monotonic(), self.server
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.headers["Authorization"] != f"Bearer {KEY}":
+            self.answer(401, b"no key", None)
+            return
         attempt = Attempt(self.path, self.headers["Hourmark-Producer"], int(self.headers["Hourmark-Sequence"]), body, arrived)
         proxy.attempts.append(attempt)
         fault = proxy.faults.popleft() if proxy.faults else None
@@ -151,7 +155,7 @@ class Case:
     @contextmanager
     def started(self, lines: str, urls: Sequence[str] = (), retry_seconds: int = PATIENCE) -> Iterator[subprocess.Popen[bytes]]:
         command = [*self.command, str(self.state), *(urls or [self.proxy.url])]
-        env = {**os.environ, "RETRY_SECONDS": str(retry_seconds), "LC_ALL": "C"}
+        env = {**os.environ, "RETRY_SECONDS": str(retry_seconds), "LC_ALL": "C", "HOURMARK_KEY": KEY}
         with tempfile.TemporaryFile() as stdin:
             stdin.write(lines.encode())
             stdin.seek(0)
