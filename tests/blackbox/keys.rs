@@ -135,6 +135,7 @@ fn a_scope_holds_for_events_questions_lists_and_erasing() {
     }
     assert_eq!(ask(node, &shop, "DELETE /v1/apps?prefix=checkout&dry_run=true", "").body["events"], 2);
     assert_eq!(ask(node, &shop, "DELETE /v1/apps?prefix=checkout-&to=2026-02-01", "").body["events"], 1);
+    assert_eq!(ask(node, &shop, "DELETE /v1/apps/cart", "").body["events"], 1);
     let audit = ask(node, &admin, "GET /v1/audit", "").body;
     let records = audit["records"].as_array().unwrap().iter();
     let told: Vec<String> = records
@@ -144,7 +145,8 @@ fn a_scope_holds_for_events_questions_lists_and_erasing() {
         "anybody | create key early: admin for a* | refused: 409 Conflict",
         "anybody | create key ops: admin for * | done",
         "key ops | create key shop: admin for cart,checkout*,search | done",
-        "key shop | erase \"checkout-\"* to 2026-02-01T00 | done",
+        "key shop | erase apps with prefix \"checkout-\" to 2026-02-01T00:00:00Z | done",
+        "key shop | erase app sha256:1c42ddc0 | done",
     ];
     assert_eq!(told, expected);
 }

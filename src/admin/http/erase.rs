@@ -13,6 +13,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
+use cluster::SecretHash;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -89,7 +90,7 @@ async fn erase_app(
     let (app, hours) = (app(&name)?, hours(from, to)?);
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_app(&name)?;
-    audit.begin(&format!("erase {name:?}{}", described(&hours)), dry_run).await?;
+    audit.begin(&format!("erase app {}", described(&name, &hours)), dry_run).await?;
     give(&*eraser, Selection::Named([(app, vec![hours])].into()), dry_run, key).await.map(Json)
 }
 
@@ -127,7 +128,7 @@ async fn erase_apps(
     }
     let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_prefix(&prefix)?;
-    audit.begin(&format!("erase {prefix:?}*{}", described(&hours)), dry_run).await?;
+    audit.begin(&format!("erase apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
     give(&*eraser, Selection::Prefix(prefix, hours), dry_run, key).await.map(Json)
 }
 
@@ -164,17 +165,22 @@ async fn erase_ranges(
     apps.values_mut().for_each(|ranges| ranges.sort_by_key(|range| range.start));
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     apps.keys().try_for_each(|app| allowance.check_app(app.as_str()))?;
-    let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(move |hours| (app.as_str(), described(hours))));
-    let named: Vec<String> = named.take(AUDITED_RANGES_MAX).map(|(app, hours)| format!("{app:?}{hours}")).collect();
+    let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
+    let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();
     let count: usize = apps.values().map(Vec::len).sum();
     audit.begin(&format!("erase {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
     give(&*eraser, Selection::Named(apps), dry_run, key).await.map(Json)
 }
 
-/// Hours, for the audit.
-fn described(hours: &Range<Hour>) -> String {
+/// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.
+fn described(name: &str, hours: &Range<Hour>) -> String {
     let from = (hours.start > Hour(0)).then(|| format!(" from {}", hours.start));
-    from.into_iter().chain((hours.end < Hour(u32::MAX)).then(|| format!(" to {}", hours.end))).collect()
+    let range: String =
+        from.into_iter().chain((hours.end < Hour(u32::MAX)).then(|| format!(" to {}", hours.end))).collect();
+    match range.is_empty() && !name.is_empty() {
+        true => format!("sha256:{}", SecretHash::of(name.as_bytes()).short()),
+        false => format!("{name:?}{range}"),
+    }
 }
 
 fn app(name: &str) -> Result<AppId, Problem> {
