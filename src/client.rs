@@ -115,6 +115,9 @@ pub struct Receipt {
     /// Named in a read, it makes the answer include these events.
     #[serde(default)]
     pub token: Option<String>,
+    /// What may be wrong with accepted events.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// Why a line was refused.

@@ -7,8 +7,10 @@
 //! The text has the format of Prometheus (0.0.4), or OpenMetrics 1.0 for clients that prefer it.
 
 mod exposition;
+mod rejections;
 
 pub use exposition::Exposition;
+pub use rejections::RejectionCounts;
 
 use cluster::environment::lock;
 use prometheus_client::collector::Collector;
@@ -56,6 +58,8 @@ pub struct IngestMetrics {
     pub duplicate: Counter,
     /// Lines refused.
     pub rejected: Counter,
+    /// The same by app and reason.
+    pub rejections: RejectionCounts,
     /// Bytes of events after decompression.
     pub bytes: Counter,
     /// Bytes of events taken in and not yet durable.
@@ -193,6 +197,7 @@ impl IngestMetrics {
             accepted: counter(registry, "events_accepted", "Events made durable and counted"),
             duplicate: counter(registry, "events_duplicate", "Events of requests that had been counted before"),
             rejected: counter(registry, "events_rejected", "Lines refused"),
+            rejections: RejectionCounts::register(registry),
             bytes: byte_counter(registry, "received", "Bytes of events after decompression"),
             in_flight_bytes: byte_level(registry, "in_flight", "Bytes of events taken in and not yet durable"),
             clock_skew: counter(

@@ -86,6 +86,11 @@ fn a_damaged_log_opens_the_same_twice() {
 }
 
 #[test]
+fn a_file_has_the_same_events_however_it_is_cut() {
+    holds("readers", fuzz::readers::check);
+}
+
+#[test]
 fn stored_rollups_are_written_as_they_were_read() {
     holds("rollup", fuzz::rollup::check);
 }

@@ -15,6 +15,8 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     ("clap::", &["src/cli/"]),
     ("reqwest", &["src/client"]),
     ("rustls", &["src/client/tls.rs"]),
+    ("parquet::", &["src/cli/send/parquet.rs", "src/cli/send/input.rs"]),
+    ("quick_xml", &["src/ingest/readers/jmeter_xml.rs"]),
     ("turmoil", &["simulation/"]),
 ];
 

@@ -85,7 +85,9 @@ pub fn assemble(all: impl IntoIterator<Item = Endpoints>) -> Routes {
 }
 
 async fn no_such_path(uri: Uri) -> impl IntoResponse {
-    let detail = format!("there is nothing at {}; /openapi.json lists what there is", uri.path());
+    let slash = ". Write a slash in an app's name as %2F, or ask /v1/hours?app_id=NAME";
+    let hint = if uri.path().starts_with("/v1/apps/") { slash } else { "" };
+    let detail = format!("there is nothing at {}; /openapi.json lists what there is{hint}", uri.path());
     Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
 }
 

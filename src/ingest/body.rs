@@ -13,6 +13,8 @@ pub struct Body {
     pub encoding: Encoding,
     /// Its bytes.
     pub bytes: Bytes,
+    /// Whether none of its events may count if one of its lines is refused.
+    pub is_strict: bool,
 }
 
 /// The format of the events in a body.
@@ -78,7 +80,7 @@ const ENCODINGS: [(&str, Encoding); 5] = [
 ];
 
 /// Looks up a name, ignoring its case.
-fn look_up<T: Copy>(table: &[(&str, T)], name: &str) -> Option<T> {
+pub(super) fn look_up<T: Copy>(table: &[(&str, T)], name: &str) -> Option<T> {
     table.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| *value)
 }
 
@@ -129,7 +131,8 @@ pub fn decompress(
     Ok(body)
 }
 
-fn collect(mut reader: impl Read, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
+/// Reads up to `bytes_max` bytes, and reserves them in the budget.
+pub(super) fn collect(mut reader: impl Read, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
     let mut body = Vec::new();
     loop {
         let room = STEP_BYTES.min(bytes_max + 1 - body.len());

@@ -2,20 +2,20 @@
 
 mod description;
 mod headers;
+mod parameters;
 mod receive;
 mod refusals;
 #[cfg(test)]
 mod tests;
 
-use super::body::Body;
-use super::intake::{Intake, Receipt};
-use super::reason::{REJECTIONS_LISTED_MAX, Reason};
+use super::intake::{Intake, Receipt, Sent, Translation};
+use super::reason::Reason;
 use crate::domain::format_duration;
 use crate::format::Token;
 use crate::http::description::Binary;
-use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut, read_parameters};
+use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut};
 use axum::extract::{Request, State};
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
@@ -23,7 +23,8 @@ use description::{BadRequest, Event};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use headers::Headers;
-use serde::{Deserialize, Serialize, Serializer};
+use parameters::Parameters;
+use serde::{Serialize, Serializer};
 use std::sync::Arc;
 use utoipa::OpenApi;
 
@@ -52,29 +53,6 @@ impl Shortcut for EventsShortcut {
 )]
 struct Api;
 
-/// Refused lines that are listed unless a request asks for more.
-const ERRORS_LISTED_DEFAULT: usize = 100;
-
-/// The query parameters.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct EventsParameters {
-    errors_max: Option<String>,
-}
-
-impl EventsParameters {
-    /// The number of refused lines to list.
-    fn errors_max(uri: &Uri) -> Result<usize, Problem> {
-        let parameters: EventsParameters = read_parameters(uri)?;
-        let Some(text) = &parameters.errors_max else { return Ok(ERRORS_LISTED_DEFAULT) };
-        let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
-        number.ok_or_else(|| {
-            let why = format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
-            Problem::bad_parameter("errors_max", why)
-        })
-    }
-}
-
 /// What became of a request, as its client reads it.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 struct ReceiptAnswer {
@@ -93,6 +71,16 @@ struct ReceiptAnswer {
     #[schema(value_type = String, example = "0.123-3.456")]
     #[serde(serialize_with = "as_text")]
     token: Token,
+    /// What the body was taken for, unless it has the usual events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(
+        nullable = false,
+        example = "JMeter: app from label, time from timeStamp, response time from elapsed in ms"
+    )]
+    read_as: Option<String>,
+    /// What may be wrong with accepted events, such as a response time of days.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 fn as_text<S: Serializer>(token: &Token, serializer: S) -> Result<S::Ok, S::Error> {
@@ -128,32 +116,47 @@ struct AllRejected {
 /// The code of a request without a single good line.
 const ALL_REJECTED: &str = "all_lines_rejected";
 
+/// The code of a strict request with a refused line.
+const SOME_REJECTED: &str = "lines_rejected";
+
 /// Takes events in.
 ///
 /// Answers once all accepted events are durable. With `Hourmark-Producer` and `Hourmark-Sequence` the same request may be
 /// sent again, to any node, and counts once; without them a request whose outcome is unknown may count twice if it is sent
 /// again.
+///
+/// CSV, results of load testers, access logs, OTLP traces and JSON with other names are recognised by their content.
 #[utoipa::path(
     post,
     path = "/v1/events",
     tag = "ingest",
     params(
         ("errors_max" = Option<usize>, Query, maximum = 16384, description = "How many refused lines are listed at most: 100 if not given"),
+        ("strict" = Option<bool>, Query, description = "Count nothing, and answer 400, if any line is refused"),
+        ("app" = Option<String>, Query, max_length = 256, description = "The field that has the app; a.b is b within a"),
+        ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app of all events, instead of `app`"),
+        ("time" = Option<String>, Query, max_length = 256, description = "The field that has the time"),
+        ("value" = Option<String>, Query, max_length = 256, description = "The field that has the response time"),
+        ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
+        ("timezone" = Option<String>, Query, description = "The zone of times that name none: UTC, +01:00 or Europe/Berlin"),
+        ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "How to read 01/02/2026: dmy or mdy"),
+        ("decimal" = Option<String>, Query, pattern = "^(point|comma)$", description = "The decimal mark in 1,234 and 1.234: point or comma"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "The sender's name for itself, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's number, used for no other body, not even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "gzip or zstd")
     ),
     request_body(
-        description = "Events: an array of them or one alone, one a line, or a columnar batch",
+        description = "Events: an array of them or one alone, one a line, a columnar batch, or as `application/octet-stream` any file that is recognised",
         content(
             (Vec<Event> = "application/json", example = json!([{"app_id": "checkout", "timestamp": "2026-11-22T20:15:03.123Z", "response_time_ms": 12.75}])),
             (String = "application/x-ndjson", example = "{\"app_id\":\"checkout\",\"timestamp\":\"2026-11-22T20:15:03.123Z\",\"response_time_ms\":12.75}\n"),
-            (Binary = "application/vnd.hourmark.batch")
+            (Binary = "application/vnd.hourmark.batch"),
+            (Binary = "application/octet-stream")
         )
     ),
     responses(
         (status = 200, description = "All good lines are durable", body = ReceiptAnswer),
-        (status = 400, description = "No good line at all, a bad header, or a damaged body", body = BadRequest, content_type = "application/problem+json"),
+        (status = 400, description = "No good line at all, a refused line of a strict request, a bad header, or a body that is damaged or not recognised", body = BadRequest, content_type = "application/problem+json"),
         (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt did not count; `partly_refused`: some of it may", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "Too large: send it in parts", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "Another media type or encoding", body = Problem, content_type = "application/problem+json"),
@@ -163,15 +166,16 @@ const ALL_REJECTED: &str = "all_lines_rejected";
 )]
 fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Output = Response> + Send + use<> {
     // Read here, so that the future holds no headers until the events are durable.
-    let headers = EventsParameters::errors_max(request.uri())
-        .and_then(|errors_max| Ok((errors_max, Headers::of(request.headers())?)));
+    let headers =
+        Parameters::of(request.uri()).and_then(|parameters| Ok((parameters, Headers::of(request.headers())?)));
     let body = request.into_body();
     async move {
         let receipt = match headers {
-            Ok((errors_max, headers)) => accept(&intake, errors_max, headers, body).await,
+            Ok((parameters, headers)) => accept(&intake, parameters, headers, body).await,
             Err(problem) => Err(problem),
         };
-        let response = receipt.map_or_else(Problem::into_response, |receipt| response(&intake, receipt));
+        let response = receipt
+            .map_or_else(Problem::into_response, |(receipt, translation)| response(&intake, receipt, translation));
         intake.metrics().requests.inc();
         if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
             intake.metrics().refused.inc();
@@ -182,36 +186,50 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 
 async fn accept(
     intake: &Intake,
-    errors_max: usize,
+    Parameters { errors_max, is_strict, mapping }: Parameters,
     headers: Headers,
     body: axum::body::Body,
-) -> Result<Receipt, Problem> {
-    let Headers { format, encoding, producer, length } = headers;
+) -> Result<(Receipt, Translation), Problem> {
+    let Headers { declared, encoding, producer, length } = headers;
     let mut permit = intake.admit().map_err(refusals::overloaded)?;
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let accepted = intake.accept(Body { format, encoding, bytes }, producer, permit);
-    let mut receipt = accepted.await.map_err(refusals::refusal)?;
+    let sent = Sent { declared, encoding, bytes, mapping, is_strict };
+    let (body, permit, mut translation) = intake.translate(sent, permit).await.map_err(refusals::refusal)?;
+    let mut receipt = match body {
+        Some(body) => intake.accept(body, producer, permit).await.map_err(refusals::refusal)?,
+        None => Receipt::default(),
+    };
+    intake.translate_back(&mut translation, &mut receipt).await;
     receipt.rejections.listed.truncate(errors_max);
-    Ok(receipt)
+    Ok((receipt, translation))
 }
 
-fn response(intake: &Intake, receipt: Receipt) -> Response {
+fn response(intake: &Intake, receipt: Receipt, translation: Translation) -> Response {
+    let Translation { read_as, hint, is_strict, .. } = translation;
     let Receipt { accepted, duplicate, rejections, token } = receipt;
     let error = |&(line, reason): &(u64, Reason)| {
         let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
         LineError { line, code: reason.code(), field: reason.field().map(|field| field.name()), message }
     };
     let errors = rejections.listed.iter().map(error).collect();
-    let receipt = ReceiptAnswer { accepted, duplicate, rejected: rejections.count, errors, token };
+    let (rejected, warnings) = (rejections.count, rejections.warnings);
+    let receipt = ReceiptAnswer { accepted, duplicate, rejected, errors, token, read_as, warnings };
     if receipt.rejected == 0 || accepted + duplicate > 0 {
         return Json(receipt).into_response();
     }
     let detail = match (receipt.rejected, receipt.errors.first()) {
+        _ if let Some(hint) = hint => format!("no event was taken: {hint}"),
+        (lines, Some(first)) if is_strict => {
+            format!(
+                "no event was taken, as the request is strict; refused lines: {lines}; line {}: {}",
+                first.line, first.message
+            )
+        }
         (1, Some(only)) => format!("no event was taken: {}", only.message),
         (lines, Some(first)) => format!("all {lines} lines were refused; line {}: {}", first.line, first.message),
         (_, None) => "no event was taken; send it without errors_max=0 to see why".to_owned(),
     };
-    let problem = Problem::new(StatusCode::BAD_REQUEST, ALL_REJECTED, detail);
+    let problem = Problem::new(StatusCode::BAD_REQUEST, if is_strict { SOME_REJECTED } else { ALL_REJECTED }, detail);
     Problem::with_more(StatusCode::BAD_REQUEST, &AllRejected { problem, receipt })
 }
 

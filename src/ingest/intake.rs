@@ -12,6 +12,10 @@
 //! retry is read with those: it refuses the same lines, and accepts the same events. Retention is checked anew. The stored
 //! limits also refuse expired events that are older than the first attempt's oldest accepted one.
 
+mod translate;
+
+pub use translate::{Declared, Sent, Translation};
+
 use super::admission::{Admission, Overloaded, Permit};
 use super::append::{Append, AppendError};
 use super::batcher::{Batcher, Outcome};
@@ -92,6 +96,12 @@ pub enum Error {
     /// The events for one partition exceed the limit of a batch; nothing was stored.
     #[error(transparent)]
     BatchTooLarge(#[from] BatchTooLarge),
+    /// No reader takes the body; nothing was stored.
+    #[error("the body is not read: {0}")]
+    Unread(String),
+    /// The body is of a kind that nodes do not read, or not of the kind that it is declared to be; nothing was stored.
+    #[error("the body is not read: {0}")]
+    Unsupported(String),
     /// The sequence was used for another body; nothing of this one was stored.
     #[error("this producer used the sequence before, with another body")]
     SequenceReused,
@@ -178,7 +188,11 @@ impl Intake {
         let delivery = Delivery { intake: self, deadline, permit: Arc::new(permit) };
         let receipt = match producer {
             None => {
-                let (request, _) = self.read(body, limits, self.shared.append.slots()).await?;
+                let is_strict = body.is_strict;
+                let (mut request, _) = self.read(body, limits, self.shared.append.slots()).await?;
+                if is_strict {
+                    request.refuse_unless_whole();
+                }
                 delivery.deliver(request, None, Receipt::default()).await?
             }
             // Boxed, because it is large and many requests have no identity.
@@ -187,8 +201,14 @@ impl Intake {
         let metrics = &self.shared.metrics;
         metrics.accepted.inc_by(receipt.accepted);
         metrics.duplicate.inc_by(receipt.duplicate);
-        metrics.rejected.inc_by(receipt.rejections.count);
+        self.count(&receipt.rejections);
         Ok(receipt)
+    }
+
+    fn count(&self, rejections: &Rejections) {
+        let metrics = &self.shared.metrics;
+        metrics.rejected.inc_by(rejections.count);
+        rejections.tallies.iter().for_each(|((app, reason), count)| metrics.rejections.add(app, reason.code(), *count));
     }
 
     /// Decompresses a body, off the async threads if it is compressed.
@@ -243,10 +263,10 @@ impl Intake {
 
 impl Shared {
     fn decompress(&self, body: Body, mut permit: Permit) -> Result<(Body, Permit), Error> {
-        let Body { format, encoding, bytes } = body;
+        let Body { format, encoding, bytes, is_strict } = body;
         let bytes = body::decompress(bytes, encoding, self.settings.body_bytes_max, &mut permit)?;
         self.metrics.bytes.inc_by(bytes.len() as u64);
-        Ok((Body { format, encoding: Encoding::Identity, bytes }, permit))
+        Ok((Body { format, encoding: Encoding::Identity, bytes, is_strict }, permit))
     }
 
     fn read(&self, body: &Body, limits: TimeLimits, slots: &[PartitionId]) -> Result<(Request, u64), BatchTooLarge> {
@@ -294,6 +314,10 @@ impl Delivery<'_> {
         let expiry = self.intake.shared.append.expiry();
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
         let mut identity = Identity { producer, sequence, body_hash, limits };
+        if body.is_strict && request.refuse_unless_whole() {
+            // No partition hears of it, so the sequence is free for the mended body.
+            return Ok((request, identity, Receipt::default()));
+        }
         if let Some(expiry) = expiry.as_ref().filter(|_| request.rejections.count > 0) {
             let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
             identity.limits.earliest = limits.earliest.max(kept_from);

@@ -7,6 +7,8 @@
 //!  receipt ◀── verdicts ◀── Append (the log) ◀── batcher: entries of many requests
 //! ```
 //!
+//! A body of another form than the usual lines is made a batch by [`readers`] first, and goes the same way.
+//!
 //! An invalid line is refused on its own. A request over a limit is refused as a whole, as early as possible. What a receipt promises
 //! is described in [`intake`].
 
@@ -19,6 +21,7 @@ mod expired;
 mod http;
 pub mod intake;
 pub mod ndjson;
+pub mod readers;
 mod reason;
 mod request;
 mod syntax;

@@ -1,6 +1,10 @@
 //! The reasons for refusing a line. Each has a stable code for clients.
 
+use super::ndjson::{DOUBTED_MIN, app_and_time};
+use super::readers::{Voice, explain_time};
 use super::syntax;
+use crate::domain::{AppId, ResponseTime};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A field of an event, as it is spelled in JSON.
@@ -38,14 +42,18 @@ pub enum Reason {
     InvalidJson,
     /// JSON, but not an object.
     NotAnObject,
+    /// In a table or a log: not a row of it.
+    InvalidRow,
     /// One of the three fields is given more than once.
     DuplicateField(Field),
     /// One of the three fields is missing.
     MissingField(Field),
     /// Not a string of 1 to 256 bytes without control characters.
     BadAppId,
-    /// Neither an RFC 3339 string nor an integer.
+    /// Neither an RFC 3339 string nor a number.
     BadTimestamp,
+    /// It could be two different times.
+    AmbiguousTimestamp,
     /// Before 1970, after 2261, or older than the node's setting allows.
     TimestampOutOfRange,
     /// Further ahead of the node's clock than its setting allows.
@@ -69,12 +77,14 @@ impl Reason {
             Reason::InvalidUtf8 => "invalid_utf8",
             Reason::InvalidJson => "invalid_json",
             Reason::NotAnObject => "not_an_object",
+            Reason::InvalidRow => "invalid_row",
             Reason::DuplicateField(_) => "duplicate_field",
             Reason::MissingField(Field::AppId) => "missing_app_id",
             Reason::MissingField(Field::Timestamp) => "missing_timestamp",
             Reason::MissingField(Field::ResponseTime) => "missing_response_time",
             Reason::BadAppId => "bad_app_id",
             Reason::BadTimestamp => "bad_timestamp",
+            Reason::AmbiguousTimestamp => "ambiguous_timestamp",
             Reason::TimestampOutOfRange => "timestamp_out_of_range",
             Reason::TimestampInFuture => "timestamp_in_future",
             Reason::BadResponseTime => "bad_response_time",
@@ -91,12 +101,15 @@ impl Reason {
             | Reason::LineTooLong
             | Reason::InvalidUtf8
             | Reason::InvalidJson
-            | Reason::NotAnObject => None,
+            | Reason::NotAnObject
+            | Reason::InvalidRow => None,
             Reason::DuplicateField(field) | Reason::MissingField(field) => Some(field),
             Reason::BadAppId => Some(Field::AppId),
-            Reason::BadTimestamp | Reason::TimestampOutOfRange | Reason::TimestampInFuture | Reason::Expired => {
-                Some(Field::Timestamp)
-            }
+            Reason::BadTimestamp
+            | Reason::AmbiguousTimestamp
+            | Reason::TimestampOutOfRange
+            | Reason::TimestampInFuture
+            | Reason::Expired => Some(Field::Timestamp),
             Reason::BadResponseTime | Reason::ResponseTimeOutOfRange | Reason::Negative => Some(Field::ResponseTime),
         }
     }
@@ -110,10 +123,14 @@ impl fmt::Display for Reason {
             Reason::InvalidUtf8 => "the line is not UTF-8",
             Reason::InvalidJson => "the line is not one JSON value",
             Reason::NotAnObject => "the line is not a JSON object",
+            Reason::InvalidRow => "the line has not the form of the others",
             Reason::DuplicateField(field) => return write!(f, "{} stands there more than once", field.name()),
             Reason::MissingField(field) => return write!(f, "{} is missing", field.name()),
             Reason::BadAppId => "app_id must be a string of 1 to 256 bytes without control characters",
-            Reason::BadTimestamp => "timestamp must be RFC 3339 with a zone, or integer milliseconds since 1970 UTC",
+            Reason::BadTimestamp => {
+                "timestamp must be RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC"
+            }
+            Reason::AmbiguousTimestamp => "timestamp may be seconds or milliseconds since 1970, both before 1974",
             Reason::TimestampOutOfRange => "timestamp must be within the years 1970 to 2261 and the configured age",
             Reason::TimestampInFuture => "timestamp is too far ahead of this node's clock",
             Reason::BadResponseTime => "response_time_ms must be a JSON number",
@@ -127,18 +144,25 @@ impl fmt::Display for Reason {
 /// Refused lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
-/// Lines that are read once more, to say where they are not JSON.
+/// Lines that are read once more, to say where they are not JSON, or what is wrong with their time.
 const EXPLAINED_MAX: usize = 100;
 
-/// The lines that were refused.
+/// Pairs of app and reason that are counted apart in one request.
+const TALLIES_MAX: usize = 100;
+
+/// The lines that were refused, and doubts about the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rejections {
     /// How many.
     pub count: u64,
     /// Number and reason of the first [`REJECTIONS_LISTED_MAX`].
     pub listed: Vec<(u64, Reason)>,
-    /// Of the first lines that are not JSON, the number and a message with the place and the cause.
+    /// Of some of those, the number and a message that says more than the reason.
     pub explained: Vec<(u64, String)>,
+    /// How many each app has for each reason. The app is empty where it is not known, or there are too many.
+    pub tallies: BTreeMap<(String, Reason), u64>,
+    /// What may be wrong with events that were taken, once for each kind. The kind stands before the first colon.
+    pub warnings: Vec<String>,
 }
 
 impl Rejections {
@@ -164,11 +188,60 @@ impl Rejections {
         }
     }
 
-    /// Adds a refused line.
-    pub fn add(&mut self, line: u64, reason: Reason) {
+    /// Adds a refused line of an app.
+    pub fn add(&mut self, line: u64, reason: Reason, app: &str) {
         self.count += 1;
         if self.listed.len() < REJECTIONS_LISTED_MAX {
             self.listed.push((line, reason));
         }
+        let mut key = (if AppId::check(app).is_ok() { app.to_owned() } else { String::new() }, reason);
+        if self.tallies.len() >= TALLIES_MAX && !self.tallies.contains_key(&key) {
+            key.0.clear();
+        }
+        *self.tallies.entry(key).or_default() += 1;
+    }
+
+    /// Adds a refused line with a message of its own.
+    pub fn add_explained(&mut self, line: u64, reason: Reason, app: &str, message: String) {
+        self.add(line, reason, app);
+        if self.count == self.listed.len() as u64 {
+            self.explained.push((line, message));
+        }
+    }
+
+    /// Adds a usual line that was refused, and reads its `text` for the app and the cause. `what` the text is.
+    #[cold]
+    pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
+        let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
+        let is_explained = reason.field() == Some(Field::Timestamp) && self.explained.len() < EXPLAINED_MAX;
+        match is_explained.then(|| explain_time(&time)).flatten() {
+            Some(message) => self.add_explained(line, reason, &app, message),
+            None => self.add(line, reason, &app),
+        }
+        self.explain(what, text);
+    }
+
+    /// Adds a warning, unless there is one of its kind.
+    pub fn warn(&mut self, kind: &str, more: impl FnOnce() -> String) {
+        if !self.warnings.iter().any(|warning| warning.starts_with(kind)) {
+            self.warnings.push(format!("{kind}: {}", more()));
+        }
+    }
+
+    /// Warns if the response time of an event is more likely in another unit.
+    #[inline]
+    pub fn doubt(&mut self, app: &str, value: ResponseTime) {
+        if value >= DOUBTED_MIN {
+            self.warn_of_days(app, value);
+        }
+    }
+
+    #[cold]
+    fn warn_of_days(&mut self, app: &str, value: ResponseTime) {
+        self.warn("a response took days", || {
+            let (ms, option) = (value.as_ms(), Voice::Both.option("unit", "us|ns"));
+            let days = ms / DOUBTED_MIN.as_ms();
+            format!("{ms} ms, {days:.1} days, in app {app}. Is that the right unit? If not, erase these events and send them with {option}")
+        });
     }
 }

@@ -37,6 +37,14 @@ impl Request {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
     }
 
+    /// Removes all events if a line was refused. Returns whether one was.
+    pub fn refuse_unless_whole(&mut self) -> bool {
+        if self.rejections.count > 0 {
+            self.partitions.clear();
+        }
+        self.rejections.count > 0
+    }
+
     /// Gives each of these partitions a part, without events if it has none.
     pub fn include(&mut self, partitions: BTreeSet<PartitionId>) {
         let included: Vec<_> = partitions.into_iter().map(|partition| self.take(partition)).collect();
@@ -119,7 +127,7 @@ type Batches = Vec<(u16, u32, Bytes)>;
 /// The result for a body that is refused as a whole.
 fn refused(reason: Reason) -> (Batches, Rejections) {
     let mut rejections = Rejections::default();
-    rejections.add(1, reason);
+    rejections.add(1, reason, "");
     (Vec::new(), rejections)
 }
 
@@ -145,7 +153,7 @@ fn read_batch(
         for (time, _) in events {
             number += 1;
             if let Some(reason) = refusal(app, *time) {
-                rejections.add(number, reason);
+                rejections.add(number, reason, app);
             }
         }
     });
@@ -165,7 +173,8 @@ mod tests {
     }
 
     fn line(app_id: &str, time: u64, response_time: u64) -> String {
-        format!(r#"{{"app_id":"{app_id}","timestamp":{time},"response_time_ms":{response_time}}}"#)
+        let time = EventTime(time);
+        format!(r#"{{"app_id":"{app_id}","timestamp":"{time}","response_time_ms":{response_time}}}"#)
     }
 
     fn slots(partitions: u16) -> Vec<PartitionId> {
@@ -355,7 +364,7 @@ mod tests {
             body.push('\n');
         }
         let request = read(&body, Format::Lines, 1).unwrap();
-        assert!(request.events() > 190_000);
+        assert!(request.events() > 170_000);
         assert!(request.partitions[0].batch.len() < BATCH_BYTES_MAX);
     }
 }

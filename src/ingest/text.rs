@@ -65,10 +65,8 @@ impl<'r> TextReader<'r> {
                     continue;
                 }
                 let (line, next) = self.parser.first_line(rest);
-                let is_refused = line.is_err();
-                add(self.builder, self.expired, &mut self.rejections, number, line);
-                if is_refused {
-                    self.rejections.explain("the line", &rest[..rest.len() - next.len()]);
+                if let Err(reason) = add(self.builder, self.expired, &mut self.rejections, number, line) {
+                    self.rejections.add_text(number, reason, "the line", &rest[..rest.len() - next.len()]);
                 }
                 rest = next;
             }
@@ -88,13 +86,15 @@ impl<'r> TextReader<'r> {
                 if let Err((number, reason)) = self.read_array(array) {
                     self.builder.clear();
                     self.rejections = Rejections::default();
-                    self.rejections.add(number, reason);
+                    self.rejections.add(number, reason, "");
                     self.rejections.explain(format_args!("the array, after {} whole elements,", number - 1), body);
                 }
             }
             object => {
-                add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object));
-                self.rejections.explain("the body", body);
+                if let Err(reason) = add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object))
+                {
+                    self.rejections.add_text(1, reason, "the body", body);
+                }
             }
         }
         self.rejections
@@ -110,22 +110,25 @@ impl<'r> TextReader<'r> {
     }
 }
 
-/// Adds the event or the refusal of a line; a blank line has neither.
+/// Adds the event of a line, if it has one. The error is why its parser has refused it.
 fn add(
     builder: &mut BatchBuilder,
     expired: Expired<'_>,
     rejections: &mut Rejections,
     number: u64,
     line: Result<Option<Event<'_>>, Reason>,
-) {
-    match line {
-        Ok(Some(event)) if expired.contains(event.app_id.as_bytes(), event.time) => {
-            rejections.add(number, Reason::Expired);
+) -> Result<(), Reason> {
+    match line? {
+        Some(event) if expired.contains(event.app_id.as_bytes(), event.time) => {
+            rejections.add(number, Reason::Expired, &event.app_id);
         }
-        Ok(Some(event)) => builder.add(&event.app_id, event.time, event.response_time),
-        Ok(None) => {}
-        Err(reason) => rejections.add(number, reason),
+        Some(event) => {
+            rejections.doubt(&event.app_id, event.response_time);
+            builder.add(&event.app_id, event.time, event.response_time);
+        }
+        None => {}
     }
+    Ok(())
 }
 
 /// Visits the elements of an array without collecting them.
@@ -145,7 +148,10 @@ impl<'a> Visitor<'a> for &mut Elements<'_, '_> {
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
         let TextReader { builder, parser, expired, rejections, .. } = self.reader;
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
-            add(builder, *expired, rejections, self.number, parser.line(element.get().as_bytes()));
+            let text = element.get().as_bytes();
+            if let Err(reason) = add(builder, *expired, rejections, self.number, parser.line(text)) {
+                rejections.add_text(self.number, reason, "the element", text);
+            }
             self.number += 1;
         }
         Ok(())

@@ -6,6 +6,8 @@ mod cluster;
 mod command_line;
 mod dev;
 mod erase;
+mod files;
+mod live;
 mod openapi;
 mod operation;
 mod single_node;

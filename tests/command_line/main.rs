@@ -64,7 +64,10 @@ fn file(directory: &tempfile::TempDir, name: &str, content: &[u8]) -> String {
 
 /// `count` events, one per line.
 fn events(count: usize) -> String {
-    (0..count).map(|i| format!("{{\"app_id\":\"a\",\"timestamp\":{i},\"response_time_ms\":1}}\n")).collect()
+    (1_795_378_503_000..)
+        .take(count)
+        .map(|i: u64| format!("{{\"app_id\":\"a\",\"timestamp\":{i},\"response_time_ms\":1}}\n"))
+        .collect()
 }
 
 /// An address without a server.
@@ -116,6 +119,10 @@ async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
         (&["send", "/no/such/file"], "/no/such/file"),
         (&["send", "-", "--timeout", "soon"], "soon"),
         (&["send", "-", "--resume-at", "3"], "--producer"),
+        (&["send", "-", "--unit", "min"], "s, ms, us or ns"),
+        (&["send", "a", "b", "--lines", "1"], "one file"),
+        (&["send", &config, "--rejected-lines", &config], "overwrite"),
+        (&["erase", "a", "--unit", "s"], "--file"),
         (&["send", "-", "--format", "binary", "--body-bytes", "5MiB"], "4MiB"),
         (&["status", "--server", "ftp://127.0.0.1:1"], "ftp"),
         (&["start", "--config", &config], "max_futur"),
@@ -270,7 +277,10 @@ async fn rejected_lines_carry_the_files_line_numbers_in_order() {
 #[tokio::test]
 async fn more_bad_lines_than_an_answer_lists_by_itself_are_all_told() {
     let fake = Fake::start().await;
-    let ran = hourmark(&["send", "--server", &fake.address, "-o", "json"], &b"x\n".repeat(40_000)).await;
+    let (send, input) = (["send", "--server", &fake.address, "-o", "json", "--keep-going"], b"x\n".repeat(40_000));
+    let ran = hourmark(&send[..5], &input).await;
+    assert_eq!((ran.code, ran.counts(), ran.stderr.lines().count()), (1, [0, 0, 0], 1), "one cause: {}", ran.stderr);
+    let ran = hourmark(&send, &input).await;
     assert_eq!((ran.code, ran.counts()), (1, [0, 0, 40_000]));
     assert_eq!(ran.stderr.lines().count(), 40_000);
     assert!(ran.stderr.ends_with("line 40000: invalid_json: not JSON\n"));

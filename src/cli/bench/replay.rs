@@ -54,7 +54,9 @@ mod tests {
     fn lines_become_events_and_a_bad_one_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events");
-        let line = |app: &str| format!("{{\"app_id\":\"{app}\",\"timestamp\":5,\"response_time_ms\":1.5}}\n");
+        let line = |app: &str| {
+            format!("{{\"app_id\":\"{app}\",\"timestamp\":\"1970-01-01T00:00:00.005Z\",\"response_time_ms\":1.5}}\n")
+        };
         std::fs::write(&path, line("b") + "\n" + &line("a") + &line("b")).unwrap();
         let replay = read(&path).unwrap();
         assert_eq!(replay.apps, ["b", "a"]);

@@ -1,11 +1,10 @@
 //! Finds the hours that a file has events in.
 
-use crate::cli::send::{Chunker, Piece, Source};
+use crate::cli::failure::{Exit, Failure};
+use crate::cli::send::{Chunker, Fields, Input, Piece};
 use hourmark::admin::{AppRange, EraseRequest, RANGES_MAX};
-use hourmark::domain::{Hour, TimeLimits};
-use hourmark::ingest::ndjson::Parser;
+use hourmark::domain::Hour;
 use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 
 /// Bytes that are read at a time.
@@ -22,18 +21,14 @@ pub struct FileHours {
 
 impl FileHours {
     /// Reads a file as `send` does, and skips the lines that are no events.
-    pub fn read(path: &Path) -> io::Result<FileHours> {
-        let mut chunker = Chunker::new(Source::open(Some(path))?.reader, CHUNK_BYTES);
-        let (mut found, mut parser) = (FileHours::default(), Parser::new(TimeLimits::NONE));
-        while let Some(piece) = chunker.next()? {
-            let Piece::Body(body) = piece else { continue };
-            let mut rest = &body.bytes[..];
-            while !rest.is_empty() {
-                let line;
-                (line, rest) = parser.first_line(rest);
-                if let Ok(Some(event)) = line {
-                    found.add(&event.app_id, event.time.hour());
-                }
+    pub fn read(path: &Path, fields: &Fields) -> Result<FileHours, Failure> {
+        let input =
+            Input::open(Some(path), fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
+        let (mut chunker, mut found) = (Chunker::new(input.lines, CHUNK_BYTES), FileHours::default());
+        let failed = |error| Failure::new(Exit::Usage, format!("reading {}: {error}", path.display()));
+        while let Some(piece) = chunker.next().map_err(failed)? {
+            if let Piece::Body(body) = piece {
+                input.plan.layout.for_each(&body.bytes, &mut |_, app, time, _| found.add(app, time.hour()));
             }
         }
         Ok(found)

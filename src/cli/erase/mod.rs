@@ -7,6 +7,7 @@ use super::connection::Connection;
 use super::failure::{Exit, Failure, Outcome};
 use super::output::{self, Format, Output, Table, json};
 use super::process::tell;
+use super::send::Fields;
 use clap::ArgGroup;
 use file::FileHours;
 use hourmark::admin::{AppRange, EraseAnswer, EraseRequest};
@@ -59,6 +60,8 @@ pub struct Arguments {
     connection: Connection,
     #[command(flatten)]
     output: Output,
+    #[command(flatten)]
+    fields: Fields,
 }
 
 /// One request for what is to go.
@@ -103,10 +106,14 @@ impl Arguments {
     /// The requests, and how many events the file has.
     fn requests(&self) -> Result<(Vec<Request>, Option<u64>), Failure> {
         if let Some(path) = &self.file {
-            let hours = FileHours::read(path);
-            let hours =
-                hours.map_err(|error| Failure::new(Exit::Usage, format!("reading {}: {error}", path.display())))?;
+            let hours = FileHours::read(path, &self.fields)?;
             return Ok((hours.requests().into_iter().map(Request::Ranges).collect(), Some(hours.events)));
+        }
+        if !self.fields.flags().is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("{} is for reading a --file", self.fields.flags().trim_start()),
+            ));
         }
         if let Some(app_id) = self.app.clone() {
             let ranges = vec![AppRange { app_id, from: self.from.clone(), to: self.to.clone() }];

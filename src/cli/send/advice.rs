@@ -11,10 +11,10 @@ pub const RUNS_MAX: usize = 100;
 pub struct Run<'a> {
     /// `None` for input that cannot be read again by its name.
     pub file: Option<&'a Path>,
-    /// The `--server` flags of another command.
-    pub servers: String,
-    /// The flags with which the same input is sent in the same requests, and so counts nothing twice.
-    pub same_requests: String,
+    /// The flags with which another command reads the input alike, and asks the same servers.
+    pub flags: String,
+    /// The flags with which the same input is sent in the same requests, and so counts nothing twice; `None` if it was cut by time.
+    pub same_requests: Option<String>,
     /// Whether `--lines` left lines out.
     pub is_selected: bool,
     /// Whether an earlier run has sent the first bodies, of which `totals` and `refused` know nothing.
@@ -22,6 +22,8 @@ pub struct Run<'a> {
     pub totals: &'a Totals,
     /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
     pub refused: Option<String>,
+    /// The file of `--rejected-lines`.
+    pub as_they_were: Option<&'a Path>,
     /// Whether the clock or the retention has refused a line.
     pub is_any_refused_for_time: bool,
 }
@@ -34,7 +36,7 @@ impl Run<'_> {
             Some(file) => ("", quoted(&file.to_string_lossy()), ""),
             None => ("(the input) | ", "-".to_owned(), " --yes"),
         };
-        let send = format!("{pipe}hourmark send {file}{}", self.servers);
+        let send = format!("{pipe}hourmark send {file}{}", self.flags);
         let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
@@ -45,22 +47,27 @@ impl Run<'_> {
             // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
             let is_needed = self.is_any_refused_for_time && !self.is_resumed;
             let events = if is_needed { format!(" --events {counted}") } else { String::new() };
-            let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.servers);
+            let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.flags);
             advice.push(format!("To take this import back:\n  {erase}"));
         }
         // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
         let again = if self.is_selected && self.is_any_refused_for_time { " --again" } else { "" };
         let warning = "Sending all of it after a change would count the other lines twice.";
-        advice.extend(match &self.refused {
+        advice.extend(match (&self.refused, &self.same_requests) {
             _ if rejected == 0 => None,
+            _ if let Some(path) = self.as_they_were => Some(format!(
+                "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{}",
+                quoted(&path.to_string_lossy()),
+                self.flags
+            )),
             _ if counted == 0 && !is_partial => self.file.map(|_| format!("Once the cause is mended:\n  {send} --again")),
-            Some(lines) => Some(format!(
+            (Some(lines), _) => Some(format!(
                 "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
             )),
-            None => Some(format!(
-                "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {} \
+            (None, None) => Some(format!("{warning} Next time --rejected-lines FILE keeps the rejected lines for mending.")),
+            (None, Some(same_requests)) => Some(format!(
+                "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {same_requests} \
                  --rejects {}",
-                self.same_requests,
                 quoted(&self.unused_name()),
             )),
         });

@@ -2,12 +2,18 @@
 //!
 //! Where it cuts depends only on the content, never on how the bytes arrive. So if the same input is sent again under the
 //! same producer, the same bodies get the same sequences, and a cluster that has counted one recognises it.
+//! The exception is a live pipe, whose lines must not wait for more: it is also cut by time.
 
+use super::pipe::is_stop;
 use bytes::Bytes;
 use hourmark::ingest::REJECTIONS_LISTED_MAX;
 use hourmark::ingest::ndjson::LINE_BYTES_MAX;
+use memchr::{memchr, memchr_iter, memrchr};
+use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::mem;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Bytes within which a line of the longest kind has ended, with CR and LF.
 const LINE_END_MAX: usize = LINE_BYTES_MAX + 2;
@@ -16,6 +22,9 @@ const LINE_END_MAX: usize = LINE_BYTES_MAX + 2;
 /// less than 64 bytes, and an event needs more.
 pub const LINES_MAX: usize = REJECTIONS_LISTED_MAX;
 
+/// How long whole lines of a live pipe wait for more.
+const LINGER: Duration = Duration::from_millis(150);
+
 /// A part of the stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Piece {
@@ -23,6 +32,16 @@ pub enum Piece {
     Body(Body),
     /// A line that is too long to be sent: its number, counted from 1.
     TooLong(u64),
+}
+
+impl Piece {
+    /// The number of its first line.
+    pub fn first_line(&self) -> u64 {
+        match self {
+            Piece::Body(body) => body.first_line,
+            Piece::TooLong(line) => *line,
+        }
+    }
 }
 
 /// Whole lines, for one request.
@@ -45,12 +64,31 @@ pub struct Chunker<R> {
     rest: Vec<u8>,
     is_at_end: bool,
     next_line: u64,
+    /// Lines before which an earlier run has cut by time.
+    planned: VecDeque<u64>,
+    is_cut_by_time: bool,
 }
 
 impl<R: Read> Chunker<R> {
     /// Creates a chunker for bodies of up to `body_bytes` bytes. A single line may be longer.
     pub fn new(source: R, body_bytes: usize) -> Chunker<R> {
-        Chunker { source, body_bytes: body_bytes.max(1), rest: Vec::new(), is_at_end: false, next_line: 1 }
+        let (body_bytes, rest, planned) = (body_bytes.max(1), Vec::new(), VecDeque::new());
+        Chunker { source, body_bytes, rest, is_at_end: false, next_line: 1, planned, is_cut_by_time: false }
+    }
+
+    /// Also cuts before these lines, which are ascending.
+    pub fn cutting_before(self, lines: &[u64]) -> Chunker<R> {
+        Chunker { planned: lines.iter().copied().collect(), is_cut_by_time: !lines.is_empty(), ..self }
+    }
+
+    /// The number of the line that the next piece begins with.
+    pub fn next_line(&self) -> u64 {
+        self.next_line
+    }
+
+    /// Whether any cut so far cannot be told from the content.
+    pub fn is_cut_by_time(&self) -> bool {
+        self.is_cut_by_time
     }
 
     /// Cuts off the next piece; `None` at the end of the stream.
@@ -61,7 +99,7 @@ impl<R: Read> Chunker<R> {
         }
         let window = self.body_bytes.min(self.rest.len());
         let is_last = self.is_at_end && window == self.rest.len();
-        let cut = match self.rest[..window].iter().rposition(|byte| *byte == b'\n') {
+        let cut = match memrchr(b'\n', &self.rest[..window]) {
             _ if is_last => Some(window),
             Some(end) => Some(end + 1),
             None => self.end_of_long_line()?,
@@ -72,15 +110,27 @@ impl<R: Read> Chunker<R> {
         }
     }
 
-    /// Reads until `rest` holds `wanted` bytes or the stream ends.
+    /// Reads until `rest` holds `wanted` bytes, the stream ends, or a whole line has waited long enough.
     fn fill(&mut self, wanted: usize) -> io::Result<()> {
-        if self.rest.len() >= wanted || self.is_at_end {
-            return Ok(());
+        let mut waiting_since = None;
+        while self.rest.len() < wanted && !self.is_at_end {
+            let missing = wanted - self.rest.len();
+            self.rest.reserve_exact(missing);
+            match (&mut self.source).take(missing as u64).read_to_end(&mut self.rest) {
+                Ok(read) => self.is_at_end = read < missing,
+                Err(error) if is_stop(&error) => {
+                    self.rest.truncate(memrchr(b'\n', &self.rest).map_or(0, |end| end + 1));
+                    (self.is_at_end, self.is_cut_by_time) = (true, true);
+                }
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) if memchr(b'\n', &self.rest).is_none() => {}
+                Err(_) if waiting_since.get_or_insert_with(Instant::now).elapsed() < LINGER => {}
+                Err(_) => {
+                    self.is_cut_by_time = true;
+                    break;
+                }
+            }
         }
-        let missing = wanted - self.rest.len();
-        self.rest.reserve_exact(missing);
-        let read = (&mut self.source).take(missing as u64).read_to_end(&mut self.rest)?;
-        self.is_at_end = read < missing;
         Ok(())
     }
 
@@ -95,10 +145,12 @@ impl<R: Read> Chunker<R> {
     /// Removes the first `cut` bytes from `rest`, or fewer if they have too many lines.
     fn cut_off(&mut self, mut cut: usize) -> Body {
         let mut lines = count_lines(&self.rest[..cut]);
-        if lines > LINES_MAX {
-            let ends = self.rest[..cut].iter().enumerate().filter(|(_, byte)| **byte == b'\n');
-            cut = ends.map(|(end, _)| end + 1).nth(LINES_MAX - 1).expect("there are more lines than that");
-            lines = LINES_MAX;
+        self.planned.retain(|line| *line > self.next_line);
+        let lines_max =
+            self.planned.front().map_or(LINES_MAX, |line| (line - self.next_line).min(LINES_MAX as u64) as usize);
+        if lines > lines_max {
+            cut = memchr_iter(b'\n', &self.rest).nth(lines_max - 1).expect("there are more lines than that") + 1;
+            lines = lines_max;
         }
         let rest = self.rest.split_off(cut);
         let bytes = Bytes::from(mem::replace(&mut self.rest, rest));
@@ -127,7 +179,7 @@ impl<R: Read> Chunker<R> {
 
 /// Number of lines; the last one may lack its line feed.
 fn count_lines(lines: &[u8]) -> usize {
-    let ends = lines.iter().filter(|byte| **byte == b'\n').count();
+    let ends = memchr_iter(b'\n', lines).count();
     ends + usize::from(lines.last().is_some_and(|last| *last != b'\n'))
 }
 
@@ -204,6 +256,24 @@ mod tests {
             .collect();
         let max = LINES_MAX as u64;
         assert_eq!(lines, [(1, max), (max + 1, max), (2 * max + 1, 1)]);
+    }
+
+    /// A live pipe that has these bytes, and no more for now.
+    struct Paused<'a>(&'a [u8]);
+
+    impl Read for Paused<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            if self.0.is_empty() { Err(io::ErrorKind::WouldBlock.into()) } else { self.0.read(buffer) }
+        }
+    }
+
+    #[test]
+    fn whole_lines_of_a_live_pipe_do_not_wait_and_the_cut_can_be_repeated() {
+        let mut live = Chunker::new(Paused(b"a\nb\nc"), 100);
+        assert_eq!((live.next().unwrap(), live.is_cut_by_time()), (Some(body(b"a\nb\n", 1, 2)), true));
+        let mut again = Chunker::new(&b"a\nb\ncc\nd\n"[..], 100).cutting_before(&[1, live.next_line()]);
+        let pieces: Vec<_> = std::iter::from_fn(|| again.next().unwrap()).collect();
+        assert_eq!(pieces, [body(b"a\nb\n", 1, 2), body(b"cc\nd\n", 3, 2)]);
     }
 
     proptest! {

@@ -4,18 +4,11 @@
 //! on the node's clock and limits are left to the node, which names a refused event by its place in the batch.
 
 use bytes::Bytes;
-use cluster::PartitionId;
 use hourmark::client::{LineError, Receipt};
-use hourmark::domain::{SLOTS, TimeLimits};
-use hourmark::ingest::ndjson::Parser;
-use hourmark::ingest::{Format, PartitionEvents, Request};
-use std::collections::BTreeMap;
+use hourmark::ingest::readers::{self, Layout};
 
 /// So many bytes of lines always fit into one batch, because an event's line is longer than its bytes in a batch.
 pub const LINES_BYTES_MAX: usize = hourmark::format::BATCH_BYTES_MAX;
-
-/// Routes all events into a single batch.
-const SLOTS_ALL_ALIKE: [PartitionId; SLOTS as usize] = [PartitionId(0); SLOTS as usize];
 
 /// The events of a body's lines.
 #[derive(Debug)]
@@ -23,77 +16,67 @@ pub struct Encoded {
     /// The batch; empty if no line is an event.
     pub batch: Bytes,
     lines: Bytes,
+    layout: Layout,
     events: u64,
     refused: Vec<LineError>,
+    warnings: Vec<String>,
 }
 
 /// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, or a single line.
-pub fn encode(lines: Bytes) -> Encoded {
-    let request = Request::read(&lines, Format::Lines, TimeLimits::NONE, &SLOTS_ALL_ALIKE);
-    let mut request = request.expect("the batch is shorter than its lines");
-    let PartitionEvents { events, batch, .. } = request.take(PartitionId(0));
-    let refused = request.rejections.listed.iter().map(|&(line, reason)| LineError {
+pub fn encode(lines: Bytes, layout: Layout) -> Encoded {
+    let readers::Encoded { batch, events, rejections } = layout.encode(&lines);
+    let refused = rejections.listed.iter().map(|&(line, reason)| LineError {
         line,
         code: reason.code().to_owned(),
-        message: request.rejections.message(line, reason),
+        message: rejections.message(line, reason),
     });
-    Encoded { batch, lines, events: events.into(), refused: refused.collect() }
+    Encoded { batch, lines, layout, events, refused: refused.collect(), warnings: rejections.warnings }
 }
 
 impl Encoded {
     /// Translates the receipt for the batch into one for the lines; `None` if the receipt does not fit this batch.
     pub fn receipt(self, of_batch: Receipt) -> Option<Receipt> {
-        let Receipt { accepted, duplicate, rejected, errors, token } = of_batch;
+        let Receipt { accepted, duplicate, rejected, errors, token, .. } = of_batch;
         if accepted + duplicate + rejected != self.events {
             return None;
         }
         let mut all = self.refused;
         let rejected = rejected + all.len() as u64;
         if !errors.is_empty() {
-            let places = places(&self.lines);
+            let places = self.layout.places(&self.lines);
             for error in errors {
                 let place = usize::try_from(error.line.checked_sub(1)?).ok()?;
                 all.push(LineError { line: *places.get(place)?, ..error });
             }
             all.sort_by_key(|error| error.line);
         }
-        Some(Receipt { accepted, duplicate, rejected, errors: all, token })
+        Some(Receipt { accepted, duplicate, rejected, errors: all, token, warnings: self.warnings })
     }
 
     /// The receipt for lines without a single event, which are never sent.
     pub fn without_events(self) -> Receipt {
         let rejected = self.refused.len() as u64;
-        Receipt { accepted: 0, duplicate: 0, rejected, errors: self.refused, token: None }
+        Receipt { accepted: 0, duplicate: 0, rejected, errors: self.refused, token: None, warnings: self.warnings }
     }
-}
-
-/// The line of each event in the batch: apps in the order in which they first occur, the events of an app in the order of
-/// their lines.
-fn places(lines: &[u8]) -> Vec<u64> {
-    let (mut parser, mut numbers, mut groups) =
-        (Parser::new(TimeLimits::NONE), BTreeMap::new(), Vec::<Vec<u64>>::new());
-    let (mut rest, mut number) = (lines, 0);
-    while !rest.is_empty() {
-        let (line, next) = parser.first_line(rest);
-        (rest, number) = (next, number + 1);
-        if let Ok(Some(event)) = line {
-            let group = *numbers.entry(event.app_id.into_owned()).or_insert_with(|| {
-                groups.push(Vec::new());
-                groups.len() - 1
-            });
-            groups[group].push(number);
-        }
-    }
-    groups.concat()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark::domain::EventTime;
+    use cluster::PartitionId;
+    use hourmark::domain::{EventTime, SLOTS, TimeLimits};
+    use hourmark::ingest::{Format, Request};
+
+    /// Routes all events into a single batch.
+    const SLOTS_ALL_ALIKE: [PartitionId; SLOTS as usize] = [PartitionId(0); SLOTS as usize];
+
+    fn encode(lines: Bytes) -> Encoded {
+        super::encode(lines, Layout::default())
+    }
 
     fn line(app: &str, time: u64) -> String {
-        format!("{{\"app_id\":\"{app}\",\"timestamp\":{time},\"response_time_ms\":1}}\n")
+        let time = EventTime(time);
+        format!("{{\"app_id\":\"{app}\",\"timestamp\":\"{time}\",\"response_time_ms\":1}}\n")
     }
 
     /// The receipt of a node that accepts events up to time `latest`.
@@ -111,6 +94,7 @@ mod tests {
             rejected: request.rejections.count,
             errors: request.rejections.listed.iter().copied().map(error).collect(),
             token: None,
+            warnings: Vec::new(),
         }
     }
 
@@ -144,7 +128,14 @@ mod tests {
         let encoded = || encode(line("a", 5).into());
         let receipt = |accepted, rejected, lines: &[u64]| {
             let error = |line: &u64| LineError { line: *line, code: "invalid_batch".into(), message: String::new() };
-            Receipt { accepted, duplicate: 0, rejected, errors: lines.iter().map(error).collect(), token: None }
+            Receipt {
+                accepted,
+                duplicate: 0,
+                rejected,
+                errors: lines.iter().map(error).collect(),
+                token: None,
+                warnings: Vec::new(),
+            }
         };
         assert!(encoded().receipt(receipt(1, 0, &[])).is_some());
         for wrong in [receipt(2, 0, &[]), receipt(0, 0, &[]), receipt(0, 1, &[2]), receipt(0, 1, &[0])] {

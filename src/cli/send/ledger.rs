@@ -4,6 +4,7 @@ use hourmark::client::{LineError, Receipt, join_tokens};
 use hourmark::rollup::SEQUENCES_MIN;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// How many pieces may be started beyond the oldest one without an answer. Limits the memory for refused lines, and stays
 /// far below the number of sequences that a cluster remembers of a producer, so that a body that is retried for long is still
@@ -38,6 +39,9 @@ pub struct Ledger {
     /// Answered pieces after that, with their refused lines.
     answered: BTreeMap<u64, Vec<LineError>>,
     token: String,
+    /// The first lines of the pieces from the oldest one without an answer on, and of the next one.
+    starts: BTreeMap<u64, u64>,
+    is_cut_by_time: bool,
 }
 
 impl Ledger {
@@ -49,6 +53,30 @@ impl Ledger {
     /// Whether the piece may be sent now.
     pub fn may_begin(&self, piece: u64) -> bool {
         piece - self.first_open < AHEAD_MAX
+    }
+
+    /// Notes the lines of a piece, and whether the input was cut by time so far, and not by its content alone.
+    pub fn cut(&mut self, piece: u64, lines: Range<u64>, is_by_time: bool) {
+        self.starts.extend([(piece, lines.start), (piece + 1, lines.end)]);
+        self.starts = self.starts.split_off(&self.first_open);
+        self.is_cut_by_time = is_by_time;
+    }
+
+    /// The lines at which the input must be cut to give the pieces without an answer again; `None` if its content tells that.
+    pub fn open_cuts(&self) -> Option<Vec<u64>> {
+        self.is_cut_by_time.then(|| self.starts.range(self.first_open..).map(|(_, line)| *line).collect())
+    }
+
+    /// Adds the counts and the token of another input.
+    pub fn add(&mut self, other: &Ledger) {
+        let Totals { accepted, duplicate, rejected, bytes, requests } = other.totals;
+        self.totals.accepted += accepted;
+        self.totals.duplicate += duplicate;
+        self.totals.rejected += rejected;
+        self.totals.bytes += bytes;
+        self.totals.requests += requests;
+        self.unlisted += other.unlisted;
+        self.token = join_tokens([self.token(), other.token()].into_iter());
     }
 
     /// A token for reads that must include all events accepted so far; `-` if there are none.
@@ -105,7 +133,7 @@ mod tests {
 
     fn receipt(accepted: u64, rejected: u64, lines: &[u64], token: &str) -> Receipt {
         let errors = lines.iter().map(|line| error(*line)).collect();
-        Receipt { accepted, duplicate: 1, rejected, errors, token: Some(token.into()) }
+        Receipt { accepted, duplicate: 1, rejected, errors, token: Some(token.into()), warnings: Vec::new() }
     }
 
     fn error(line: u64) -> LineError {

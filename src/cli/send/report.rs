@@ -1,18 +1,19 @@
 //! What `hourmark send` prints: progress while it runs, refused lines, and the totals at the end.
 
 use super::advice::RUNS_MAX;
+use super::chunk::Body;
 use super::ledger::{Ledger, Totals};
 use super::lines::Lines;
-use crate::cli::failure::Failure;
+use super::rejects::{AsTheyWere, Written};
+use crate::cli::failure::Outcome;
 use crate::cli::output::{Format, Table, json};
 use crate::cli::process::tell;
-use hourmark::client::LineError;
+use hourmark::client::{LineError, Receipt};
 use hourmark::ingest::Reason;
+use hourmark::ingest::readers::Layout;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
-use std::fs::File;
-use std::io::{BufWriter, IsTerminal as _, Write as _};
-use std::path::Path;
+use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,22 +23,23 @@ const SHOWN_MAX: u64 = 20;
 /// Why a well-formed event is refused by a node's clock or the retention.
 const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOfRange, Reason::Expired];
 
-/// Prints progress and refused lines.
+/// Prints progress, warnings and refused lines.
 pub struct Report {
     bar: ProgressBar,
+    is_terminal: bool,
     started: Instant,
-    rejects: Rejects,
-    /// `None` once they are too many.
+    /// Takes the reasons instead of stderr.
+    reasons: Option<Written>,
+    as_they_were: Option<AsTheyWere>,
+    /// Refused lines for stderr so far. On a terminal only the first few are shown.
+    shown: u64,
+    /// The kinds of warnings that were printed.
+    warned: Vec<String>,
+    /// The name of the current input, if there are several.
+    input: Option<String>,
+    /// Of the current input; `None` once they are too many.
     refused: Option<Lines>,
     is_any_refused_for_time: bool,
-}
-
-/// Where refused lines go.
-enum Rejects {
-    /// As JSON lines.
-    File(BufWriter<File>),
-    /// As text. On a terminal only the first few are shown.
-    Stderr { shown: u64, is_terminal: bool },
 }
 
 /// The totals of a run, as they are printed.
@@ -52,57 +54,86 @@ struct Summary<'a> {
 }
 
 impl Report {
-    /// Starts the report. `length`: bytes of the input, if known; `rejects`: a file to create for refused lines.
-    pub fn new(length: Option<u64>, rejects: Option<&Path>) -> Result<Report, Failure> {
-        let is_terminal = std::io::stderr().is_terminal();
-        let rejects = match rejects {
-            Some(path) => {
-                let file = File::create(path).map_err(|error| {
-                    Failure::io(format!("creating the file of --rejects {}", path.display()), &error)
-                })?;
-                Rejects::File(BufWriter::new(file))
-            }
-            None => Rejects::Stderr { shown: 0, is_terminal },
-        };
-        let bar = if is_terminal { bar(length) } else { ProgressBar::hidden() };
-        Ok(Report {
-            bar,
+    /// Starts the report, with the files of `--rejects` and `--rejected-lines`.
+    pub fn new(reasons: Option<Written>, as_they_were: Option<Written>) -> Report {
+        Report {
+            bar: ProgressBar::hidden(),
+            is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),
-            rejects,
-            refused: Some(Lines::default()),
+            reasons,
+            as_they_were: as_they_were.map(AsTheyWere::new),
+            shown: 0,
+            warned: Vec::new(),
+            input: None,
+            refused: None,
             is_any_refused_for_time: false,
-        })
+        }
     }
 
-    /// Shows the progress; `position`: bytes of the input that were sent.
-    pub fn progress(&self, position: u64, totals: &Totals) {
+    /// Begins an input. `name`: if there are several; `length`: its bytes, if known.
+    pub fn begin(&mut self, name: Option<String>, layout: &Layout, length: Option<u64>) {
+        if self.is_terminal && (self.bar.is_hidden() || name.is_some()) {
+            self.bar.finish_and_clear();
+            self.bar = bar(length);
+        }
+        self.as_they_were.iter_mut().for_each(|file| file.layout = layout.clone());
+        (self.input, self.refused, self.is_any_refused_for_time) = (name, Some(Lines::default()), false);
+    }
+
+    /// Notes the receipt for a body in the ledger, and prints what there is to say. `position`: bytes of the input that were sent.
+    pub fn answered(
+        &mut self,
+        piece: u64,
+        body: &Body,
+        receipt: Receipt,
+        position: u64,
+        ledger: &mut Ledger,
+    ) -> Outcome {
+        for warning in &receipt.warnings {
+            let kind = format!("{}{}", self.prefix(), warning.split(':').next().unwrap_or_default());
+            if !self.warned.contains(&kind) {
+                self.bar.suspend(|| tell(format_args!("warning: {}{warning}", self.prefix())));
+                self.warned.push(kind);
+            }
+        }
+        self.as_they_were.iter_mut().for_each(|file| file.keep(body, &receipt.errors));
+        let refused = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
+        self.progress(position, &ledger.totals);
+        self.refused(&refused)
+    }
+
+    fn prefix(&self) -> String {
+        self.input.as_ref().map_or(String::new(), |name| format!("{name}: "))
+    }
+
+    fn progress(&self, position: u64, totals: &Totals) {
         self.bar.set_position(self.bar.position().max(position));
         let rejected = if totals.rejected > 0 { format!(", {} rejected", totals.rejected) } else { String::new() };
         let events = totals.accepted + totals.duplicate;
-        self.bar.set_message(format!("{events} events, {:.0}/s{rejected}", rate(events, self.started.elapsed())));
+        self.bar.set_message(format!("{events} events, {:.0}/s{rejected}", rate(events, self.bar.elapsed())));
     }
 
     /// Prints refused lines.
-    pub fn refused(&mut self, errors: &[LineError]) -> Result<(), Failure> {
-        for error in errors {
-            self.refused.iter_mut().for_each(|lines| lines.push(error.line));
+    pub fn refused(&mut self, errors: &[LineError]) -> Outcome {
+        for error @ LineError { line, code, message } in errors {
+            self.refused.iter_mut().for_each(|lines| lines.push(*line));
             self.refused.take_if(|lines| lines.runs() > RUNS_MAX);
-            self.is_any_refused_for_time |= FOR_TIME.iter().any(|reason| reason.code() == error.code);
-            match &mut self.rejects {
-                Rejects::File(file) => {
-                    let line = serde_json::to_string(error).expect("numbers and texts are always JSON");
-                    writeln!(file, "{line}").map_err(|error| Failure::io("writing the file of --rejects", &error))?;
-                }
-                Rejects::Stderr { shown, is_terminal } => {
-                    *shown += 1;
-                    if !*is_terminal || *shown <= SHOWN_MAX {
-                        let LineError { line, code, message } = error;
-                        self.bar.suspend(|| tell(format_args!("line {line}: {code}: {message}")));
-                    }
-                }
+            self.is_any_refused_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
+            self.as_they_were.iter_mut().try_for_each(|file| file.write(*line))?;
+            if let Some(file) = &mut self.reasons {
+                file.reason(error, self.input.as_deref())?;
+                continue;
+            }
+            self.shown += 1;
+            if !self.is_terminal || self.shown <= SHOWN_MAX {
+                self.bar.suspend(|| tell(format_args!("{}line {line}: {code}: {message}", self.prefix())));
             }
         }
-        Ok(())
+        // Live input has no end at which files would be closed.
+        self.reasons
+            .iter_mut()
+            .chain(self.as_they_were.iter_mut().map(|lines| &mut lines.file))
+            .try_for_each(Written::flush)
     }
 
     /// The numbers of the refused lines, unless they are too many.
@@ -116,21 +147,15 @@ impl Report {
     }
 
     /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.
-    pub fn finish(mut self, ledger: &Ledger, producer: &str, format: Format) -> Result<String, Failure> {
+    pub fn finish(self, ledger: &Ledger, producer: &str, format: Format) -> String {
         self.bar.finish_and_clear();
-        match &mut self.rejects {
-            Rejects::File(file) => {
-                file.flush().map_err(|error| Failure::io("writing the file of --rejects", &error))?;
-            }
-            Rejects::Stderr { shown, is_terminal: true } if *shown > SHOWN_MAX => {
-                tell(format_args!("… and {} more; --rejects FILE writes down every one", *shown - SHOWN_MAX));
-            }
-            Rejects::Stderr { .. } => {}
+        if self.is_terminal && self.shown > SHOWN_MAX {
+            tell(format_args!("… and {} more; --rejects FILE writes down every one", self.shown - SHOWN_MAX));
         }
         if ledger.unlisted > 0 {
             tell(format_args!("{} further lines were rejected that the server did not list", ledger.unlisted));
         }
-        Ok(summary(ledger, self.started.elapsed(), producer, format))
+        summary(ledger, self.started.elapsed(), producer, format)
     }
 }
 
@@ -166,12 +191,17 @@ fn bar(length: Option<u64>) -> ProgressBar {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark::client::Receipt;
 
     fn ledger() -> Ledger {
         let mut ledger = Ledger::default();
-        let receipt =
-            Receipt { accepted: 998, duplicate: 0, rejected: 2, errors: Vec::new(), token: Some("0.7".into()) };
+        let receipt = Receipt {
+            accepted: 998,
+            duplicate: 0,
+            rejected: 2,
+            errors: Vec::new(),
+            token: Some("0.7".into()),
+            warnings: Vec::new(),
+        };
         ledger.answer(0, 1, 100_000, receipt);
         ledger
     }

@@ -1,59 +1,80 @@
 //! Opens the events to send: a file or stdin, plain or compressed, which the first bytes tell.
 
+use super::pipe::{Pipe, Stop, is_stop};
+use hourmark::ingest::Encoding;
+use hourmark::ingest::readers::compression_of;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The first bytes of a gzip stream (RFC 1952).
-const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// The bytes that tell a compression.
+const MAGIC_BYTES: usize = 4;
 
-/// The first bytes of a zstd frame (RFC 8878).
-const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-
-/// A stream of NDJSON.
+/// A stream of bytes.
 pub struct Source {
     /// Reads the decompressed stream.
     pub reader: Box<dyn Read + Send>,
     /// Bytes read so far, before decompression.
     pub position: Arc<AtomicU64>,
-    /// Length before decompression, if known.
+    /// Length before decompression, of a regular file with a name.
     pub length: Option<u64>,
+    pub is_compressed: bool,
 }
 
 impl Source {
     /// Opens a file, or stdin if the path is `None` or `-`.
     pub fn open(path: Option<&Path>) -> io::Result<Source> {
-        match path {
+        Source::open_until(path, None)
+    }
+
+    /// Like [`Source::open`]. With `stop` it is read as a live [`Pipe`].
+    pub fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<Source> {
+        let (file, length) = match path {
             Some(path) if path != Path::new("-") => {
                 let file = File::open(path)?;
                 let metadata = file.metadata()?;
                 if metadata.is_dir() {
                     return Err(io::ErrorKind::IsADirectory.into());
                 }
-                Source::new(file, metadata.is_file().then_some(metadata.len()))
+                (file, metadata.is_file().then_some(metadata.len()))
             }
-            _ => Source::new(io::stdin(), None),
+            // Without the buffer of `io::stdin`, whose bytes `poll` would not see.
+            _ => (io::stdin().as_fd().try_clone_to_owned()?.into(), None),
+        };
+        match stop {
+            Some(stop) => Source::new(Pipe::new(file, stop), length),
+            None => Source::new(file, length),
         }
     }
 
     fn new(raw: impl Read + Send + 'static, length: Option<u64>) -> io::Result<Source> {
         let position = Arc::new(AtomicU64::new(0));
-        let mut raw = Counted { raw, position: position.clone() };
-        let mut start = Vec::new();
-        (&mut raw).take(ZSTD_MAGIC.len() as u64).read_to_end(&mut start)?;
-        let is_gzip = start.starts_with(&GZIP_MAGIC);
-        let is_zstd = start.starts_with(&ZSTD_MAGIC);
-        let whole = Cursor::new(start).chain(raw);
-        let reader: Box<dyn Read + Send> = match (is_gzip, is_zstd) {
-            (true, _) => Box::new(flate2::read::MultiGzDecoder::new(whole)),
-            (_, true) => Box::new(zstd::stream::read::Decoder::new(whole)?),
-            _ => Box::new(whole),
-        };
-        Ok(Source { reader, position, length })
+        let (reader, is_compressed) = decompressed(Counted { raw, position: position.clone() })?;
+        Ok(Source { reader, position, length, is_compressed })
     }
+}
+
+/// The content of a stream, and whether it is compressed.
+pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn Read + Send>, bool)> {
+    let mut start = Vec::new();
+    while let Err(error) = (&mut raw).take((MAGIC_BYTES - start.len()) as u64).read_to_end(&mut start) {
+        match error.kind() {
+            io::ErrorKind::WouldBlock => {}
+            _ if is_stop(&error) => break,
+            _ => return Err(error),
+        }
+    }
+    let compression = compression_of(&start);
+    let whole = Cursor::new(start).chain(raw);
+    Ok(match compression {
+        Encoding::Gzip => (Box::new(flate2::read::MultiGzDecoder::new(whole)), true),
+        Encoding::Zstd => (Box::new(zstd::stream::read::Decoder::new(whole)?), true),
+        Encoding::Identity => (Box::new(whole), false),
+    })
 }
 
 /// A hash of a file's bytes and of `more`.

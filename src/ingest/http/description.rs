@@ -25,13 +25,15 @@ fn timestamp() -> RefOr<Schema> {
     let of = |kind, format| ObjectBuilder::new().schema_type(kind).format(Some(SchemaFormat::KnownFormat(format)));
     let either = OneOfBuilder::new()
         .item(of(Type::String, KnownFormat::DateTime))
-        .item(of(Type::Integer, KnownFormat::Int64).minimum(Some(0)))
-        .description(Some("When it happened: RFC 3339 with a zone, or whole milliseconds since 1970 UTC"))
+        .item(of(Type::Number, KnownFormat::Double).minimum(Some(0)))
+        .description(Some(
+            "When it happened: RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC, told by its size",
+        ))
         .examples(["2026-11-22T20:15:03.123Z"]);
     RefOr::T(either.into())
 }
 
-/// A refusal of events. With the code `all_lines_rejected` it has the fields of a receipt, too.
+/// A refusal of events. With the codes `all_lines_rejected` and `lines_rejected` it has the fields of a receipt, too.
 #[derive(ToSchema)]
 pub struct BadRequest {
     #[serde(flatten)]
@@ -51,4 +53,10 @@ pub struct BadRequest {
     /// As in a receipt.
     #[schema(nullable = false)]
     token: Option<String>,
+    /// As in a receipt.
+    #[schema(nullable = false)]
+    read_as: Option<String>,
+    /// As in a receipt.
+    #[schema(nullable = false)]
+    warnings: Option<Vec<String>>,
 }

@@ -2,12 +2,13 @@
 
 use crate::domain::{ProducerId, Sequence};
 use crate::http::Problem;
-use crate::ingest::body::{Encoding, Format};
+use crate::ingest::body::Encoding;
+use crate::ingest::intake::Declared;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 /// The headers of a request, checked.
 pub struct Headers {
-    pub format: Format,
+    pub declared: Declared,
     pub encoding: Encoding,
     /// The producer, and the sequence that it gave to this request.
     pub producer: Option<(ProducerId, Sequence)>,
@@ -19,7 +20,7 @@ impl Headers {
     /// Reads the headers. The refusal of an invalid value names the header.
     pub fn of(headers: &HeaderMap) -> Result<Headers, Problem> {
         let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        Ok(Headers { format: format(headers)?, encoding: encoding(headers)?, producer: producer(headers)?, length })
+        Ok(Headers { declared: declared(headers)?, encoding: encoding(headers)?, producer: producer(headers)?, length })
     }
 }
 
@@ -36,10 +37,10 @@ fn ascii(value: &HeaderValue) -> Option<&str> {
     value.to_str().ok()
 }
 
-fn format(headers: &HeaderMap) -> Result<Format, Problem> {
-    let Some(media_type) = headers.get(header::CONTENT_TYPE) else { return Ok(Format::Lines) };
-    ascii(media_type).and_then(Format::named).ok_or_else(|| {
-        let detail = "send Content-Type: application/x-ndjson (one event a line), application/json or application/vnd.hourmark.batch";
+fn declared(headers: &HeaderMap) -> Result<Declared, Problem> {
+    let Some(media_type) = headers.get(header::CONTENT_TYPE) else { return Ok(Declared::Nothing) };
+    ascii(media_type).and_then(Declared::named).ok_or_else(|| {
+        let detail = "send Content-Type: application/x-ndjson (one event a line), application/json, text/csv, application/vnd.hourmark.batch, or none to have the body recognised";
         Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
     })
 }

@@ -48,8 +48,12 @@ pub fn refusal(error: Error) -> Problem {
         | Error::BatchTooLarge(_)
         | Error::Append(AppendError::TooLarge) => too_large(error.to_string()),
         Error::Decompress(DecompressError::Damaged(cause)) => {
-            let detail = format!("the body is not what its Content-Encoding says: {cause}");
+            let detail = format!("the body is not what its Content-Encoding or its first bytes say: {cause}");
             Problem::new(StatusCode::BAD_REQUEST, "invalid_encoding", detail)
+        }
+        Error::Unread(_) => Problem::new(StatusCode::BAD_REQUEST, "unreadable_body", error.to_string()),
+        Error::Unsupported(_) => {
+            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", error.to_string())
         }
         Error::SequenceReused => conflict("sequence_reused", "give each body a sequence of its own"),
         Error::SequenceExpired => conflict(

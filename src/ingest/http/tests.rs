@@ -1,5 +1,7 @@
 //! Requests and answers as clients see them.
 
+mod files;
+
 use super::*;
 use crate::http::testing::{Seen, send};
 use crate::http::{Routes, assemble};
@@ -91,7 +93,7 @@ async fn a_receipt_counts_lines_and_names_the_refused_ones() {
     let body = format!("{GOOD}\n{GOOD}{}", GOOD.replace("2026-11-22T11", "2026-11-22T25"));
     let seen = Site::new().post_lines(body).await;
     assert_eq!(seen.status, StatusCode::OK);
-    let message = "timestamp must be RFC 3339 with a zone, or integer milliseconds since 1970 UTC";
+    let message = "timestamp must be RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC";
     let error = json!({"line": 4, "code": "bad_timestamp", "field": "timestamp", "message": message});
     let partition = crate::domain::slot_of("checkout") % PARTITIONS;
     let token = format!("{partition}.10");

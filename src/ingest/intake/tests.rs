@@ -46,7 +46,7 @@ impl Site {
         let bytes = Bytes::from(lines.to_owned());
         let mut permit = self.intake.admit()?;
         permit.grow(bytes.len())?;
-        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes };
+        let body = Body { format: Format::Lines, encoding: Encoding::Identity, bytes, is_strict: false };
         let producer = producer.map(|(producer, sequence)| (ProducerId::new(producer).unwrap(), Sequence(sequence)));
         self.intake.accept(body, producer, permit).await
     }
@@ -163,7 +163,8 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
         [(Format::Lines, ""), (Format::Json, "application/json"), (Format::Batch, "application/vnd.hourmark.batch")];
     for text in ["", "x", &lines(1), &lines(100), &lines(5000), &format!("{}x", lines(5000))] {
         for (format, mark) in formats {
-            let body = Body { format, encoding: Encoding::Identity, bytes: Bytes::from(text.to_owned()) };
+            let body =
+                Body { format, encoding: Encoding::Identity, bytes: Bytes::from(text.to_owned()), is_strict: false };
             let (_, hash) = site.intake.read(body, TimeLimits::NONE, site.log.slots()).await.unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());
@@ -177,7 +178,7 @@ async fn a_body_that_comes_again_in_another_format_is_no_duplicate() {
     let site = Site::new();
     let array = Bytes::from(format!("[{}]", line("a", NOON_MS).trim()));
     let send = async |format| {
-        let body = Body { format, encoding: Encoding::Identity, bytes: array.clone() };
+        let body = Body { format, encoding: Encoding::Identity, bytes: array.clone(), is_strict: false };
         site.intake.accept(body, Some((ProducerId::new("p").unwrap(), Sequence(1))), site.intake.admit().unwrap()).await
     };
     assert_eq!(send(Format::Lines).await.unwrap().rejections.count, 1);
@@ -418,7 +419,7 @@ async fn a_large_compressed_body_is_read_like_any_other() {
     let compressed = zstd::encode_all(body.as_bytes(), 1).unwrap();
     let mut permit = site.intake.admit().unwrap();
     permit.grow(compressed.len()).unwrap();
-    let body = Body { format: Format::Lines, encoding: Encoding::Zstd, bytes: compressed.into() };
+    let body = Body { format: Format::Lines, encoding: Encoding::Zstd, bytes: compressed.into(), is_strict: false };
     assert_eq!(site.intake.accept(body, None, permit).await.unwrap().accepted, 50_000);
     assert_eq!(site.log.events().len(), 50_000);
 }

@@ -3,6 +3,10 @@
 use crate::domain::ResponseTime;
 use crate::ingest::reason::Reason;
 
+/// A response time of a day is more likely a shorter one in another unit. The fast parsers leave it to the exact one, so that the
+/// usual lines are not checked for it.
+pub const DOUBTED_MIN: ResponseTime = ResponseTime(86_400_000_000_000);
+
 const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
 /// Decimal digits of the longest response time.
 const DIGITS_MAX: i64 = 18;
@@ -23,9 +27,20 @@ const _: () =
 
 /// Reads a JSON number of milliseconds at the start of `text`. Returns nanoseconds, and the text after the number.
 ///
-/// `None` for a number with a sign, an exponent or more than 19 digits, for one that is out of range, and for invalid JSON.
+/// `None` for a number with a sign, an exponent or more than 19 digits, for one of [`DOUBTED_MIN`] or more, and for invalid JSON.
 #[inline]
 pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
+    up_to::<{ DOUBTED_MIN.0 - 1 }>(text)
+}
+
+/// The text after a number in a field that is ignored, such as a count of bytes.
+#[inline]
+pub(super) fn skip(text: &[u8]) -> Option<&[u8]> {
+    up_to::<NANOSECONDS_MAX>(text).map(|(_, rest)| rest)
+}
+
+#[inline]
+fn up_to<const MAX: u64>(text: &[u8]) -> Option<(u64, &[u8])> {
     let (whole, rest) = digits(text, 0);
     let whole_digits = text.len() - rest.len();
     if whole_digits == 0 || (text[0] == b'0' && whole_digits > 1) {
@@ -48,7 +63,7 @@ pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
         let unit = POWERS[fraction_digits - 6];
         round_half_even(mantissa / unit, (mantissa % unit).cmp(&(unit / 2)), mantissa.is_multiple_of(unit))?
     };
-    (nanoseconds <= NANOSECONDS_MAX).then_some((nanoseconds, rest))
+    (nanoseconds <= MAX).then_some((nanoseconds, rest))
 }
 
 /// [`fast`], but without a loop for numbers of at most seven bytes, such as `1234.56`.
@@ -112,7 +127,7 @@ fn round_half_even(whole: u64, to_half: std::cmp::Ordering, is_exact: bool) -> O
 ///
 /// `number` must be valid JSON. Errors: `response_time_out_of_range`, otherwise `negative`. Both are decided on the exact value, before
 /// rounding; `-0` is 0.
-pub(super) fn nanoseconds(number: &str) -> Result<u64, Reason> {
+pub(crate) fn nanoseconds(number: &str) -> Result<u64, Reason> {
     let (is_negative, unsigned) = match number.strip_prefix('-') {
         Some(unsigned) => (true, unsigned),
         None => (false, number),

@@ -25,11 +25,18 @@ pub(super) fn event<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Event<'a>
     Ok(Event { app_id, time, response_time })
 }
 
+/// The app and the text of the time in a line that was refused, as far as it has them.
+pub(crate) fn app_and_time(line: &[u8]) -> [Cow<'_, str>; 2] {
+    let object = std::str::from_utf8(line).ok().and_then(|text| fields(text.trim_start_matches('\u{feff}')).ok());
+    let Fields { app_id, timestamp, .. } = object.unwrap_or_default();
+    [app_id.and_then(string), timestamp.map(|raw| string(raw).unwrap_or(raw.into()))].map(Option::unwrap_or_default)
+}
+
 fn time_ms(raw: &str) -> Result<u64, Reason> {
     if is_number(raw) {
         return timestamp::epoch_ms(raw);
     }
-    timestamp::rfc3339(string(raw).ok_or(Reason::BadTimestamp)?.as_bytes())
+    timestamp::with_any_offset(string(raw).ok_or(Reason::BadTimestamp)?.as_bytes())
 }
 
 fn nanoseconds(raw: &str) -> Result<u64, Reason> {

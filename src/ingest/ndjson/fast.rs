@@ -110,7 +110,7 @@ fn unknown_field(text: &[u8]) -> Option<&[u8]> {
             std::str::from_utf8(bytes).ok()?;
             Some(rest)
         }
-        b'0'..=b'9' => decimal::fast(text).map(|(_, rest)| rest),
+        b'0'..=b'9' => decimal::skip(text),
         _ => [&b"true"[..], b"false", b"null"].into_iter().find_map(|word| text.strip_prefix(word)),
     }
 }
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn everything_else_is_left_to_the_exact_parser() {
-        let (app, time, value) = ("\"app_id\":\"a\"", "\"timestamp\":0", "\"response_time_ms\":1");
+        let (app, time, value) = ("\"app_id\":\"a\"", "\"timestamp\":1709208000123", "\"response_time_ms\":1");
         assert!(read(&format!("{{{app},{time},{value}}}")).is_some());
         for line in [
             String::new(),

@@ -17,8 +17,12 @@ mod template;
 mod tests;
 mod timestamp;
 
+pub use decimal::DOUBTED_MIN;
+pub(super) use decimal::nanoseconds;
 pub use event::Event;
 pub(super) use event::check_time;
+pub(super) use exact::app_and_time;
+pub(super) use timestamp::epoch_ms;
 
 use super::reason::Reason;
 use super::syntax::BYTE_ORDER_MARK;

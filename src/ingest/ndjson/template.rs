@@ -172,7 +172,7 @@ mod tests {
                 "{\"app_id\":\"checkout-service\",\"timestamp\":\"2024-02-29T12:00:00Z\",\"response_time_ms\":7}\n",
             ),
             (
-                "{ \"response_time_ms\": 1.5, \"region\": \"eu\", \"timestamp\": 0, \"app_id\": \"\u{fc}\" }\r\n",
+                "{ \"response_time_ms\": 1.5, \"region\": \"eu\", \"timestamp\": 1709208000123, \"app_id\": \"\u{fc}\" }\r\n",
                 "{ \"response_time_ms\": 7, \"region\": \"eu\", \"timestamp\": 1709208000000, \"app_id\": \"checkout-service\" }\r\n",
             ),
         ] {

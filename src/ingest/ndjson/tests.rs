@@ -27,6 +27,9 @@ fn a_line_is_one_event() {
         format!("{GOOD}\r"),
         format!(" \t{GOOD}  "),
         line("\"a\"", "1709208000000", "1.25E+1"),
+        line("\"a\"", "1709208000", "12.5"),
+        line("\"a\"", "1.709208e12", "12.5"),
+        line("\"a\"", "\"2024-02-29 13:00:00+0100\"", "12.5"),
         line(r#""\u0061""#, "\"2024-02-29T13:00:00.000+01:00\"", "12.5000000000000000000001"),
         GOOD.replace("app_id", r"app\u005fid"),
         GOOD.replace('}', r#","n":{"app_id":1,"app_id":2},"z":1,"z":2,"\ud800":"\ud800","t":"	"}"#)
@@ -77,7 +80,7 @@ fn each_broken_rule_has_its_reason() {
         (line("\"a\u{7f}\"", time, "1"), Reason::BadAppId),
         (line("\"a\"", "null", "null"), Reason::BadTimestamp),
         (line("\"a\"", "\"1709208000\"", "1"), Reason::BadTimestamp),
-        (line("\"a\"", "1.709208e12", "1"), Reason::BadTimestamp),
+        (line("\"a\"", "86400", "1"), Reason::AmbiguousTimestamp),
         (line("\"a\"", r#""\ud800""#, "1"), Reason::BadTimestamp),
         (line("\"a\"", "\"1969-12-31T23:59:59Z\"", "\"\""), Reason::TimestampOutOfRange),
         (line("\"a\"", "-1", "1"), Reason::TimestampOutOfRange),
@@ -188,7 +191,7 @@ proptest! {
     #[test]
     fn both_parsers_agree_on_common_lines(line in common_line()) {
         let is_fast = agree(line.as_bytes())?;
-        let is_good = read(line.as_bytes()).is_ok();
+        let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|event| event.response_time < DOUBTED_MIN));
         prop_assert_eq!(is_fast, is_good, "{}", line);
     }
 

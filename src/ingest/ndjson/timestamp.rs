@@ -1,4 +1,4 @@
-//! Converts RFC 3339 text, or integers, to milliseconds since the Unix epoch.
+//! Converts RFC 3339 text, or numbers, to milliseconds since the Unix epoch.
 
 use crate::domain::{EventTime, fraction_ms, parse_rfc3339};
 use crate::ingest::reason::Reason;
@@ -116,19 +116,48 @@ fn in_range(time_ms: u64) -> Option<u64> {
     (time_ms < EventTime::end().0).then_some(time_ms)
 }
 
-/// Reads a JSON number that must be an integer of milliseconds since the epoch.
-///
-/// `number` must be valid JSON. Errors: `bad_timestamp` for a fraction or an exponent, otherwise `timestamp_out_of_range`.
-pub(super) fn epoch_ms(number: &str) -> Result<u64, Reason> {
-    if number.contains(['.', 'e', 'E']) {
-        return Err(Reason::BadTimestamp);
+/// [`rfc3339`], also with the offsets of ISO 8601 that have no colon: `+0100` and `+01`.
+pub(super) fn with_any_offset(text: &[u8]) -> Result<u64, Reason> {
+    match text {
+        [.., b'+' | b'-', _, _, m0, m1] if text.len() >= 24 && text[text.len() - 3] != b':' => {
+            rfc3339(&[&text[..text.len() - 2], &[b':', *m0, *m1]].concat())
+        }
+        [.., b'+' | b'-', _, _] => rfc3339(&[text, b":00"].concat()),
+        _ => rfc3339(text),
     }
-    let digits = if number == "-0" { "0" } else { number };
-    digits.parse().ok().and_then(in_range).ok_or(Reason::TimestampOutOfRange)
 }
 
-/// Reads an integer of milliseconds since the epoch at the start of `text`. Returns it with the text after it. `None` for anything but 1
-/// to 15 digits within the range.
+/// Reads a decimal number of seconds, milliseconds, microseconds or nanoseconds since the epoch. From March 1973 to 2261 these do not
+/// overlap, so its size tells the unit. Fractions of a millisecond are cut off.
+///
+/// Errors: `ambiguous_timestamp` below 1e8, which is before 1974 in every unit, except for 0; otherwise `timestamp_out_of_range`.
+pub(crate) fn epoch_ms(number: &str) -> Result<u64, Reason> {
+    let (decimal, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let unsigned = decimal.trim_start_matches('-');
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let digits = || whole.bytes().chain(fraction.bytes()).skip_while(|digit| *digit == b'0');
+    if digits().next().is_none() {
+        return Ok(0);
+    }
+    let exponent = exponent.parse::<i32>().ok().filter(|_| unsigned == decimal).ok_or(Reason::TimestampOutOfRange)?;
+    let whole_digits = digits().count() as i64 - fraction.len() as i64 + i64::from(exponent);
+    let first = |count: i64| {
+        let padded = digits().chain(std::iter::repeat(b'0')).take(count as usize);
+        in_range(padded.fold(0, |ms, digit| ms * 10 + u64::from(digit - b'0')))
+    };
+    let time_ms = match whole_digits {
+        ..=8 => return Err(Reason::AmbiguousTimestamp),
+        9..=10 => first(whole_digits + 3).or_else(|| first(whole_digits)),
+        11..=13 => first(whole_digits),
+        15..=16 => first(whole_digits - 3),
+        18..=19 => first(whole_digits - 6),
+        _ => None,
+    };
+    time_ms.ok_or(Reason::TimestampOutOfRange)
+}
+
+/// Reads an integer of milliseconds since the epoch at the start of `text`. Returns it with the text after it. `None` for anything but 11
+/// to 15 digits within the range: fewer may be seconds.
 #[inline]
 pub(super) fn fast_epoch_ms(text: &[u8]) -> Option<(u64, &[u8])> {
     let (mut time_ms, mut rest) = (0, text);
@@ -137,9 +166,7 @@ pub(super) fn fast_epoch_ms(text: &[u8]) -> Option<(u64, &[u8])> {
         rest = after;
     }
     let digits = text.len() - rest.len();
-    let is_fast = (1..=15).contains(&digits)
-        && (text[0] != b'0' || digits == 1)
-        && !matches!(rest.first(), Some(b'.' | b'e' | b'E'));
+    let is_fast = (11..=15).contains(&digits) && text[0] != b'0' && !matches!(rest.first(), Some(b'.' | b'e' | b'E'));
     if is_fast { in_range(time_ms).map(|time_ms| (time_ms, rest)) } else { None }
 }
 
@@ -168,6 +195,16 @@ mod tests {
         assert_eq!(hour("2024-02-29T12:30:00-12:00"), hour("2024-03-01T00:30:00Z"));
         assert_eq!(hour("2016-12-31T23:59:60.9Z"), hour("2016-12-31T23:00:00Z"));
         assert_eq!(hour("2017-01-01T00:59:60+01:00"), hour("2016-12-31T23:00:00Z"));
+    }
+
+    #[test]
+    fn an_offset_needs_no_colon() {
+        for text in ["2024-02-29T13:30:00+0130", "2024-02-29 07:00:00.000-05", "2024-02-29T13:00:00+01:00"] {
+            assert_eq!(with_any_offset(text.as_bytes()), rfc3339(b"2024-02-29T12:00:00Z"), "{text}");
+        }
+        for text in ["2024-02-29", "2024-02-29T12:00:00+5:30", "2024-02-29T12:00:00+2400", "2024-02-29T12:00:00"] {
+            assert_eq!(with_any_offset(text.as_bytes()), Err(Reason::BadTimestamp), "{text}");
+        }
     }
 
     #[test]
@@ -211,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_milliseconds() {
+    fn the_size_of_a_number_tells_its_unit() {
         for (text, expected) in [
             ("0", Ok(0)),
             ("-0", Ok(0)),
@@ -219,13 +256,25 @@ mod tests {
             ("-1", Err(Reason::TimestampOutOfRange)),
             ("9214646400000", Err(Reason::TimestampOutOfRange)),
             ("99999999999999999999999999", Err(Reason::TimestampOutOfRange)),
-            ("1.0", Err(Reason::BadTimestamp)),
-            ("1e12", Err(Reason::BadTimestamp)),
+            ("1709164800", Ok(1_709_164_800_000)),
+            ("1709164800.1239", Ok(1_709_164_800_123)),
+            ("1709164800123.9", Ok(1_709_164_800_123)),
+            ("1709164800123999", Ok(1_709_164_800_123)),
+            ("1.709164800123999999E+18", Ok(1_709_164_800_123)),
+            ("100000000", Ok(100_000_000_000)),
+            ("9214646399", Ok(9_214_646_399_000)),
+            ("9214646400", Ok(9_214_646_400)),
+            ("99999999", Err(Reason::AmbiguousTimestamp)),
+            ("0.5", Err(Reason::AmbiguousTimestamp)),
+            ("20261222201503", Err(Reason::TimestampOutOfRange)),
+            ("1e99999999999", Err(Reason::TimestampOutOfRange)),
         ] {
             assert_eq!(epoch_ms(text), expected, "{text}");
         }
         assert_eq!(fast_epoch_ms(b"1709164800000,"), Some((1_709_164_800_000, &b","[..])));
-        for text in ["", "-1", "01", "1.0", "1e12", "9214646400000", "10000000000000000000000000"] {
+        for text in
+            ["", "-1", "1709164800", "01709164800000", "1.0", "1e12", "9214646400000", "10000000000000000000000000"]
+        {
             assert_eq!(fast_epoch_ms(text.as_bytes()), None, "{text}");
         }
     }

@@ -1,0 +1,155 @@
+//! Keeps each generation of a log together with the file that has it now, through renaming, copying, truncating and compressing.
+
+use super::log_file::{self, LogFile, is_rotated};
+use super::track::{Fit, Track};
+use hourmark::ingest::readers::Plan;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the directory is looked at although the log's own file is still the same.
+const SURVEY_EVERY: Duration = Duration::from_secs(1);
+
+/// How long a file that has left the directory is read on after its last line: its writer may not have noticed.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// Generations without a file that are remembered: one may turn up again, compressed.
+const LOST_MAX: usize = 16;
+
+/// A generation, and what this process knows of it.
+pub struct Generation {
+    pub track: Track,
+    pub file: Option<LogFile>,
+    pub plan: Option<Plan>,
+    pub read_at: Instant,
+}
+
+/// The generations of a log, the oldest first.
+pub struct Generations {
+    log: PathBuf,
+    history_until: i128,
+    pub all: Vec<Generation>,
+    /// Rotated files that belong to no generation, and since when they are seen.
+    strangers: Vec<(u64, Instant)>,
+    /// When the directory was looked at, and the inode at the log's path then.
+    surveyed: Option<(Instant, Option<u64>)>,
+}
+
+impl Generation {
+    fn new(track: Track, file: Option<LogFile>) -> Generation {
+        Generation { track, file, plan: None, read_at: Instant::now() }
+    }
+
+    /// Whether a file with its inode still has it.
+    fn is_still_in(&self, file: &mut LogFile) -> bool {
+        let is_unchanged =
+            file.is_compressed && file.length().ok().is_some_and(|length| Some(length) == self.track.read_up_at);
+        is_unchanged || self.track.fit(file) == Fit::Whole || (!file.is_current && self.track.fit(file) == Fit::Start)
+    }
+}
+
+impl Generations {
+    pub fn new(log: PathBuf, history_until: i128, tracks: &[Track]) -> Generations {
+        let all = tracks.iter().map(|track| Generation::new(track.clone(), None)).collect();
+        Generations { log, history_until, all, strangers: Vec::new(), surveyed: None }
+    }
+
+    pub fn tracks(&self) -> Vec<Track> {
+        self.all.iter().map(|generation| generation.track.clone()).collect()
+    }
+
+    /// Has the next call of [`Generations::survey`] look at the directory.
+    pub fn doubt(&mut self) {
+        self.surveyed = None;
+    }
+
+    /// Finds the file of each generation, and new generations, if that is due.
+    pub fn survey(&mut self) -> io::Result<()> {
+        let current = self.log.metadata().ok().map(|file| file.ino());
+        if self.surveyed.is_some_and(|(at, inode)| at.elapsed() < SURVEY_EVERY && inode == current) {
+            return Ok(());
+        }
+        self.surveyed = Some((Instant::now(), current));
+        let inodes: Vec<u64> = self.all.iter().map(|generation| generation.track.inode).collect();
+        let mut files = log_file::open_all(&self.log, self.history_until, &inodes)?;
+        let mut unplaced: Vec<usize> = (0..self.all.len()).rev().collect();
+        unplaced.retain(|number| !self.find_by_inode(*number, &mut files));
+        for fit in [Fit::Whole, Fit::Start] {
+            unplaced.retain(|number| !self.find_by_content(*number, fit, &mut files));
+        }
+        let mut lost = 0;
+        for number in unplaced {
+            let Generation { track, file, read_at, .. } = &mut self.all[number];
+            file.take_if(|file| {
+                read_at.elapsed() > GRACE
+                    || files.iter().any(|other| other.inode == file.inode)
+                    || track.fit(file) != Fit::Whole
+            });
+            file.iter_mut().for_each(|file| file.is_current = false);
+            lost += usize::from(file.is_none() && track.has_events);
+            if file.is_none() && (!track.has_events || lost > LOST_MAX) {
+                self.all.remove(number);
+            }
+        }
+        self.adopt(files);
+        Ok(())
+    }
+
+    fn find_by_inode(&mut self, number: usize, files: &mut Vec<LogFile>) -> bool {
+        let generation = &mut self.all[number];
+        let Some(place) = files.iter().position(|file| file.inode == generation.track.inode) else { return false };
+        match &mut generation.file {
+            // A compressed file does not change, and the one that is open knows where it is read.
+            Some(open) if open.is_compressed && open.inode == files[place].inode => {
+                open.path = files.remove(place).path
+            }
+            _ => {
+                if !generation.is_still_in(&mut files[place]) {
+                    return false;
+                }
+                generation.file = Some(files.remove(place));
+            }
+        }
+        true
+    }
+
+    fn find_by_content(&mut self, number: usize, fit: Fit, files: &mut Vec<LogFile>) -> bool {
+        let Generation { track, file, .. } = &mut self.all[number];
+        let has_it =
+            |file: &mut LogFile| track.has_events && (fit == Fit::Whole || !file.is_current) && track.fit(file) == fit;
+        let Some(found) = files.iter_mut().position(has_it).map(|place| files.remove(place)) else { return false };
+        (track.inode, track.read_up_at) = (found.inode, None);
+        *file = Some(found);
+        true
+    }
+
+    /// Begins generations for files that have none.
+    fn adopt(&mut self, files: Vec<LogFile>) {
+        let before = std::mem::take(&mut self.strangers);
+        for mut file in files {
+            if !file.is_current {
+                // It was rotated while nobody looked, or it is a copy of a generation that is known. By the second look the log's own
+                // file has been read, so that a copy of it is told by its start.
+                let since = before
+                    .iter()
+                    .find(|(inode, _)| *inode == file.inode)
+                    .map_or_else(Instant::now, |(_, since)| *since);
+                let is_copy = |file: &mut LogFile| {
+                    self.all.iter().any(|known| known.track.has_events && known.track.begins_like(file))
+                };
+                let is_empty = file.length().is_ok_and(|length| length == 0);
+                if is_empty
+                    || since.elapsed() < SURVEY_EVERY
+                    || !is_rotated(&self.log, &file.path)
+                    || is_copy(&mut file)
+                {
+                    self.strangers.extend((!is_empty).then_some((file.inode, since)));
+                    continue;
+                }
+            }
+            self.all.push(Generation::new(Track::of(&file), Some(file)));
+        }
+    }
+}

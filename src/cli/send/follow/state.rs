@@ -1,0 +1,84 @@
+//! What `--follow` remembers across its restarts, in a file that is replaced as a whole.
+
+use super::track::Track;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The first bytes of the file, with the version of its layout.
+const MAGIC: &[u8] = b"hourmark follow 1\n";
+
+/// The state.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct State {
+    pub producer: String,
+    /// That of `pending`, or else of the next request.
+    pub sequence: u64,
+    /// A request that may have counted or not. `tracks` are beyond its lines already.
+    pub pending: Option<Pending>,
+    /// Rotated files that were last changed up to this time, in ns since 1970, were there before the first start, and are not read.
+    pub history_until: i128,
+    /// The first lines of the file that was recognised last: a rotated table may go on without a header.
+    pub sample: Bytes,
+    pub tracks: Vec<Track>,
+}
+
+/// The body of a request, as it was sent. By the time it is sent again its file may be gone.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Pending {
+    pub body: Bytes,
+    pub is_batch: bool,
+}
+
+/// The file of a state, which only this process uses.
+pub struct Store {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+/// Where the state for a log is kept unless the user says so; `None` if the user has no home.
+pub fn usual_path(log: &Path) -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let directory = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))?;
+    Some(directory.join(format!("hourmark/follow-{:016x}", xxh3_64(log.as_os_str().as_encoded_bytes()))))
+}
+
+impl Store {
+    /// Locks the file, and reads it if it is there.
+    pub fn open(path: &Path) -> io::Result<(Store, Option<State>)> {
+        let path = std::path::absolute(path)?;
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        let lock = File::create(path.with_added_extension("lock"))?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => io::Error::other("another `hourmark send` follows with it"),
+            TryLockError::Error(error) => error,
+        })?;
+        let state = match fs::read(&path) {
+            Ok(bytes) => {
+                Some(decode(&bytes).ok_or_else(|| io::Error::other("it is damaged, or no state of this version"))?)
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(error),
+        };
+        Ok((Store { path, _lock: lock }, state))
+    }
+
+    /// Returns when the state is durable.
+    pub fn save(&self, state: &State) -> io::Result<()> {
+        let content = postcard::to_allocvec(state).map_err(io::Error::other)?;
+        let new = self.path.with_added_extension("new");
+        let mut file = File::create(&new)?;
+        file.write_all(&[MAGIC, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())?;
+        file.sync_all()?;
+        fs::rename(new, &self.path)?;
+        self.path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<State> {
+    let (checksum, content) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
+    postcard::from_bytes(content).ok().filter(|_| crc32c::crc32c(content) == u32::from_le_bytes(*checksum))
+}

@@ -1,0 +1,130 @@
+//! JSON in all its shapes, and JMeter's XML, which becomes JSON.
+
+use super::*;
+
+const A: &str =
+    r#"{"app_id": "é \"}]", "timestamp": "2026-12-22T20:15:03Z", "response_time_ms": 10, "tags": [{"a": [1]}]}"#;
+const B: &str = r#"{"app_id": "🚀", "timestamp": 1797970504, "response_time_ms": 11.5}"#;
+const BOTH: [&str; 2] = ["é \"}] 2026-12-22T20:15:03.000Z 10", "🚀 2026-12-22T20:15:04.000Z 11.5"];
+
+fn pretty(json: &str) -> String {
+    serde_json::to_string_pretty(&serde_json::from_str::<serde_json::Value>(json).unwrap()).unwrap()
+}
+
+#[test]
+fn events_are_the_same_however_they_are_put_together() {
+    for text in [
+        format!("{A}\n{B}\n"),
+        format!("{A}{B}"),
+        format!("{A},\n{B},\n"),
+        format!("{}\n{}\n", pretty(A), pretty(B)),
+        format!("[{A},{B}]"),
+        format!("[\n{A},\n{B}\n]\n"),
+        format!("[{A}]\n[]\n[{B}]\n"),
+        pretty(&format!("[{A},{B}]")),
+        format!(r#"{{"names": ["x"], "events": [{A},{B}], "next": null}}"#),
+        pretty(&format!(r#"{{"data": {{"rows": [{A},{B}]}}}}"#)),
+    ] {
+        assert_events(&text, "", &BOTH);
+    }
+    assert_eq!(read(format!("{A}\n{B}"), "").said, "", "the usual lines need no word");
+    assert_eq!(events("[ ]", ""), [""; 0]);
+}
+
+#[test]
+fn a_broken_value_costs_only_itself_and_a_cut_is_told() {
+    let outcome = read(format!("[{A},{},17,{B}", B.replace("11.5", "NaN")), "");
+    assert_eq!(outcome.events, BOTH);
+    assert_refused(&outcome, &["2 invalid_json", "3 not_an_object", "5 invalid_json"]);
+    let outcome = read(format!("{}\n{{\n  \"app_id\": \"cut\",\n{}", pretty(A), pretty(B)), "");
+    assert_eq!(outcome.events, BOTH);
+    assert_refused(&outcome, &["2 invalid_json"]);
+}
+
+#[test]
+fn among_usual_lines_each_is_judged_alone() {
+    let outcome = read(format!("[{A}]\n{A}\n{}\n{B}\n", B.replace("timestamp", "time")), "");
+    assert_eq!(outcome.events, BOTH);
+    assert_refused(&outcome, &["1 not_an_object", "3 missing_timestamp"]);
+}
+
+#[test]
+fn other_names_are_found_or_given_or_asked_for() {
+    let line =
+        "{\"@timestamp\":\"2026-12-22T20:15:03Z\",\"service\":{\"name\":\"shop\"},\"event.took\":\"0.25\",\"n\":1}\n";
+    let expected = ["shop 2026-12-22T20:15:03.000Z 250"];
+    assert_unread(line, "", &["in which unit event.took is", "--unit"]);
+    assert_events(line, "unit=s", &expected);
+    assert_events(&line.replace("took", "durationSeconds"), "", &expected);
+    assert_events(&format!("starting\n{}", line.replace("0.25", "250ms")), "", &expected);
+    assert_eq!(events(line, "fixed=x value=n unit=us"), ["x 2026-12-22T20:15:03.000Z 0.001"]);
+    assert_unread(line, "app=checkout", &["--app checkout", "service.name, event.took, n", "--fixed-app checkout"]);
+    assert_unread("{\"a\":1,\"b\":2}\n".repeat(500), "", &["NDJSON", "--app", "--time", "--value", "a, b"]);
+}
+
+#[test]
+fn own_lines_whose_times_need_help_get_one_question() {
+    let lines = |time: &str| B.replace("1797970504", time).replace('}', "}\n").repeat(50);
+    assert_unread(lines("\"2026-12-22 21:15:04\""), "", &["Line 1", "no zone", "--timezone"]);
+    assert_eq!(events(lines("\"2026-12-22 21:15:04\""), "zone=+01:00"), [BOTH[1]; 50]);
+    assert_unread(lines("86400"), "", &["seconds or milliseconds"]);
+    assert_unread(lines("20261222201504"), "", &["milliseconds after 2261 or microseconds"]);
+}
+
+#[test]
+fn a_response_time_of_days_is_taken_with_a_warning() {
+    let lines = format!("{B}\n{B}\n{}\n{B}\n", B.replace("11.5", "433331475"));
+    let outcome = read(&lines, "");
+    assert_eq!((outcome.events.len(), outcome.warnings.len()), (4, 1));
+    assert!(outcome.warnings[0].contains("5.0 days") && outcome.warnings[0].contains("--unit"), "{outcome:?}");
+    assert_eq!(read(&lines, "unit=ms").warnings, outcome.warnings);
+    let outcome = read(&lines, "unit=ns");
+    assert_eq!((outcome.events[2].as_str(), outcome.warnings.len()), ("🚀 2026-12-22T20:15:04.000Z 433.331475", 0));
+}
+
+#[test]
+fn of_k6_only_the_durations_of_requests_count() {
+    let point = |metric: &str, value: &str| {
+        let data = format!(r#"{{"time":"2026-12-22T20:15:03.123456+01:00","value":{value},"tags":{{"name":"cart"}}}}"#);
+        format!("{{\"metric\":\"{metric}\",\"type\":\"Point\",\"data\":{data}}}\n")
+    };
+    let declared = "{\"type\":\"Metric\",\"data\":{\"name\":\"http_req_duration\",\"submetrics\":null},\"metric\":\"http_req_duration\"}\n";
+    let text =
+        [declared, &point("http_reqs", "1"), &point("http_req_duration", "12.75"), &point("http_req_waiting", "9")]
+            .concat();
+    assert_events(&text, "", &["cart 2026-12-22T19:15:03.123Z 12.75"]);
+}
+
+#[test]
+fn of_a_trace_each_request_counts_once() {
+    let span = |kind: &str, parent: &str, end: &str| {
+        let route = r#""attributes":[{"key":"http.route","value":{"stringValue":"/cart"}}]"#;
+        let times = format!(r#""startTimeUnixNano":"1797970503123000000","endTimeUnixNano":"1797970503{end}""#);
+        format!(r#"{{"name":"GET","kind":{kind},"parentSpanId":"{parent}",{times},{route}}}"#)
+    };
+    let spans =
+        [span("2", "ab", "135750000"), span("3", "ab", "124000000"), span("\"SPAN_KIND_INTERNAL\"", "", "125000000")];
+    let resource = r#"{"attributes":[{"key":"service.name","value":{"stringValue":"checkout"}}]}"#;
+    let document =
+        format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{}]}}],"resource":{resource}}}]}}"#, spans.join(","));
+    let expected = ["checkout 2026-12-22T20:15:03.123Z 12.75", "checkout 2026-12-22T20:15:03.123Z 2"];
+    assert_events(&pretty(&document), "", &expected);
+    assert_events(&format!("{document}\n{document}\n"), "", &expected.repeat(2));
+    let large = document.replace(&spans[0], &vec![spans[0].as_str(); 8000].join(","));
+    assert!(large.len() > HEAD_BYTES);
+    assert_eq!(
+        events(large, "app=http.route")[7999..],
+        ["/cart 2026-12-22T20:15:03.123Z 12.75", "/cart 2026-12-22T20:15:03.123Z 2"]
+    );
+}
+
+#[test]
+fn samples_of_jmeter_are_read_whatever_stands_between_them() {
+    let xml = "<?xml version=\"1.0\"?>\n<testResults version=\"1.2\">\n<!-- <sample t='1' ts='1797970503000' lb='no'/> -->\n\
+        <httpSample t=\"120\" lt=\"9\" ts=\"1797970503123\" lb=\"Caf&#xe9; &amp; a>b\" rm=\"&#x0;\">\n\
+        <httpSample t=\"100\" ts=\"1797970503123\" lb=\"Café &amp; a>b\"/>\n\
+        <sample t='20'\n ts='1797970503223' lb='part'></sample>\n\
+        <responseData><![CDATA[<sample t=\"1\">]]> it's &lt;html></responseData>\n</httpSample>\n</testResults>\n";
+    assert_events(xml, "", &["Café & a>b 2026-12-22T20:15:03.123Z 120", "part 2026-12-22T20:15:03.223Z 20"]);
+    assert_refused(&read(&xml[..xml.find("lb='part'").unwrap()], ""), &["2 invalid_json"]);
+}

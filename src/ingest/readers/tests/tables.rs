@@ -1,0 +1,121 @@
+//! CSV as programs and spreadsheets save it.
+
+use super::*;
+
+const BOTH: [&str; 2] = ["Café, Menü 2026-12-22T20:15:03.000Z 12.75", "shop 2026-12-22T20:15:04.000Z 1234"];
+const HEADER: &str = "app,time,latency_ms,note\n";
+
+fn row(app: &str, value: &str, note: &str) -> String {
+    format!("{app},2026-12-22T20:15:04Z,{value},{note}\n")
+}
+
+#[test]
+fn a_table_is_the_same_however_it_is_saved() {
+    for (text, options) in [
+        ("app_id,timestamp,response_time_ms\n\"Café, Menü\",2026-12-22T20:15:03Z,12.75\nshop,1797970504,1234\n", ""),
+        ("Duration (s)\tService\tStart time\n0.01275\tCafé, Menü\t1797970503000\n1.234\tshop\t1797970504000\n", ""),
+        (
+            "\"app\", \"time\", \"latencyMs\"\n\"Café, Menü\", \"1797970503\", \"12,75\"\n shop , 1797970504 , 1234\n",
+            "",
+        ),
+        ("app|ts|took\nCafé, Menü|1797970503|12.75 ms\nshop|1797970504|1.234s\n", ""),
+        (
+            "sep=;\nAntwortzeiten, Dezember;;;;\n;;;;\nDienst;Datum;Uhrzeit;Dauer [ms];\n\
+             Café, Menü;22.12.2026;21:15:03;12,75;\n;;;;\nshop;22.12.2026;21:15:04;1.234;\n",
+            "zone=+01:00",
+        ),
+        (
+            "Report\n# exported today\n,Name,Timestamp,Elapsed\n0,\"Café, Menü\",12/22/26 3:15:03 PM,12.75\n\
+             ,Name,Timestamp,Elapsed\n1,shop,12/22/26 3:15:04 PM,\"1,234\"\n",
+            "zone=-05:00 unit=ms",
+        ),
+        ("12750,\"Café, Menü\",1797970503\n1234000,shop,1797970504\n", "app=2 time=3 value=1 unit=us"),
+    ] {
+        assert_events(text, options, &BOTH);
+    }
+}
+
+#[test]
+fn what_a_spreadsheet_saves_in_its_own_encoding_is_read_with_a_warning() {
+    let outcome = read(b"app;time;Dauer (\xB5s)\nCaf\xE9 \x80;1797970503;12750\n", "");
+    assert_eq!(outcome.events, ["Café € 2026-12-22T20:15:03.000Z 12.75"]);
+    assert!(outcome.warnings[0].contains("Windows-1252"), "{outcome:?}");
+}
+
+#[test]
+fn what_could_be_two_things_is_a_question() {
+    let table = |time: &str, value: &str| format!("app;time;latency_ms\na;{time};{value}\n");
+    assert_unread(table("2026-12-22 20:15:03", "1"), "", &["Line 2", "no zone", "--timezone"]);
+    assert_unread(table("01/02/2026 20:15", "1"), "zone=UTC", &["the day or with the month", "--date-order"]);
+    assert_unread(table("1,79797E+12", "1"), "", &["last digits"]);
+    assert_unread(table("1797970503", "1.234"), "", &["\"1.234\"", "thousands", "--decimal"]);
+    assert_eq!(events(table("1797970503", "1.234"), "decimal=comma"), ["a 2026-12-22T20:15:03.000Z 1234"]);
+    assert_unread("app,time,latency\na,1797970503,5\n", "", &["unit latency", "--unit"]);
+    assert_unread("time,latency_ms\n1797970503,5\n", "", &["the app", "--fixed-app"]);
+    assert_unread("app,time,rt_ms,rt_ms\na,1797970503,5,6\n", "", &["several columns"]);
+    assert_unread("a,1797970503,5\nb,1797970503,5\n", "", &["no header", "--value 3"]);
+    assert_unread("Title,,\nx,y,z\n1,2,3\n4,5,6\n", "", &["CSV", "x, y, z"]);
+}
+
+#[test]
+fn a_later_row_shows_the_order_in_all_dates() {
+    let text = "app,time,latency_ms\na,01/02/2026 20:15,1\na,13/02/2026 20:15,1\n";
+    assert_eq!(events(text, "zone=UTC"), ["a 2026-02-01T20:15:00.000Z 1", "a 2026-02-13T20:15:00.000Z 1"]);
+    let outcome = read(format!("{text}a,02/14/2026 20:15,1\n"), "zone=UTC");
+    assert_refused(&outcome, &["2 ambiguous_timestamp"]);
+}
+
+#[test]
+fn a_bad_row_is_refused_alone_with_its_cause_and_its_own_number() {
+    let rows = [
+        row("a", "1", "\"two\nlines, \"\"and\"\"\n\nmore\""),
+        row("a", "12,75", "x"),
+        row("a", "", ""),
+        row("", "1", ""),
+        row("a", "1", "\"never closed"),
+        row("a", "2", "5\" disk"),
+        row("\"a\nb\"", "1", ""),
+        row("\"Search\" page", "3", "\"\""),
+        "a,2026-12-22T20:15:04Z,1".to_owned(),
+    ];
+    let outcome = read(format!("{HEADER}{}", rows.concat()), "");
+    assert_eq!(
+        outcome.events.iter().map(|event| event.replace(" 2026-12-22T20:15:04.000Z", "")).collect::<Vec<_>>(),
+        ["a 1", "a 2", "\"Search\" page 3"]
+    );
+    assert_refused(
+        &outcome,
+        &[
+            "6 invalid_row: the row has 5 cells",
+            "7 missing_response_time: latency_ms is missing",
+            "8 missing_app_id",
+            "9 invalid_row: a quote",
+            "11 bad_app_id",
+            "14 invalid_row: the row has 3 of",
+        ],
+    );
+}
+
+#[test]
+fn a_quote_that_is_never_closed_swallows_no_row() {
+    let outcome = read([HEADER, &row("a", "1", "\"open"), &row("a", "1", "").repeat(3000)].concat(), "");
+    assert_eq!((outcome.events.len(), outcome.refused.len()), (3000, 1));
+}
+
+#[test]
+fn tools_are_known_by_their_columns() {
+    let jmeter = "1797970503123,120,Home,200,OK,Users 1-1,text,true,,118\n";
+    let header =
+        "timeStamp,elapsed,label,responseCode,responseMessage,threadName,dataType,success,failureMessage,Latency\n";
+    assert_events(jmeter, "", &["Home 2026-12-22T20:15:03.123Z 120"]);
+    assert_eq!(
+        read([header, jmeter].concat(), "").said,
+        "JMeter: app from label, time from timeStamp, response time from elapsed in ms"
+    );
+    let k6 = "metric_name,timestamp,metric_value,name\nvus,1797970503,1.000000,\nhttp_req_duration,1797970503,12.750000,cart\n";
+    assert_events(k6, "", &["cart 2026-12-22T20:15:03.000Z 12.75"]);
+    let iis = "#Software: IIS\n#Fields: date time s-ip cs-uri-stem sc-status time-taken\n2026-12-22 20:15:03 192.0.2.1 /cart 200 46\n#Date: x\n";
+    assert_events(iis, "", &["/cart 2026-12-22T20:15:03.000Z 46"]);
+    let cloud_front = "#Version: 1.0\n#Fields: date time x-edge-location x-host-header time-taken\n2026-12-22\t20:15:03\tFRA\tshop.example\t0.046\n";
+    assert_events(cloud_front, "", &["shop.example 2026-12-22T20:15:03.000Z 46"]);
+}

@@ -1,0 +1,187 @@
+//! Files as people have them, through `hourmark send` and through `POST /v1/events`.
+
+use crate::support::{Node, hourmark, request, single};
+use serde_json::Value;
+use std::path::Path;
+
+const QUICK: [&str; 4] = ["--checkpoint-interval", "100ms", "--max-future", "off"];
+
+/// Runs a command against a node. Returns its exit code and stderr.
+fn run(node: &Node, arguments: &[&str]) -> (i32, String) {
+    let ran = hourmark(&[arguments, &["--server", &node.http]].concat());
+    (ran.status.code().unwrap(), String::from_utf8(ran.stderr).unwrap())
+}
+
+/// All that a node has, as `app hour count sum`.
+fn hours(node: &Node) -> Vec<String> {
+    let apps = node.get("/v1/apps").unwrap().body["apps"].as_array().unwrap().clone();
+    let of_app = |app: &Value| {
+        let app = app["app_id"].as_str().unwrap();
+        let page = node.get(&format!("/v1/hours?app_id={}", hourmark::client::encode(app))).unwrap().body;
+        let text = |hour: &Value| {
+            format!(
+                "{app} {} {} {}",
+                &hour["hour"].as_str().unwrap()[..13],
+                hour["count"],
+                hour["sum_ms"].as_f64().unwrap()
+            )
+        };
+        page["hours"].as_array().unwrap().iter().map(text).collect::<Vec<_>>()
+    };
+    let mut hours: Vec<_> = apps.iter().flat_map(of_app).collect();
+    hours.sort();
+    hours
+}
+
+fn post(node: &Node, query: &str, body: &[u8]) -> Value {
+    request(&node.http, "POST", &format!("/v1/events{query}"), &[], body).unwrap().body
+}
+
+/// Sends a file twice, and takes it back; then the same over HTTP. Returns what it gave, and what `send` said.
+fn both_ways(node: &Node, path: &Path, zone: Option<&str>) -> (Vec<String>, String) {
+    let (file, flags) = (path.to_str().unwrap(), zone.map_or(Vec::new(), |zone| vec!["--timezone", zone]));
+    let with_flags = |arguments: &[&str]| {
+        let (code, told) = run(node, &[arguments, &flags].concat());
+        assert_eq!(code, 0, "{arguments:?}: {told}");
+        told
+    };
+    let told = with_flags(&["send", file]);
+    assert!(with_flags(&["send", file]).contains("sent before"));
+    let sent = hours(node);
+    with_flags(&["erase", "--file", file, "--yes"]);
+    assert_eq!(hours(node), [""; 0], "{file}");
+    if !file.ends_with(".parquet") {
+        let receipt =
+            post(node, &zone.map_or(String::new(), |zone| format!("?timezone={zone}")), &std::fs::read(path).unwrap());
+        assert_eq!((hours(node), &receipt["rejected"]), (sent.clone(), &0.into()), "{file}: {receipt}");
+        assert_eq!(receipt["warnings"].is_array(), told.contains("warning: "), "{file}: {receipt}");
+        with_flags(&["erase", "--file", file, "--yes"]);
+    }
+    (sent, told)
+}
+
+#[test]
+fn what_real_tools_wrote_counts_once_and_can_be_taken_back() {
+    let cluster = single(&QUICK);
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/samples");
+    let expected = std::fs::read_to_string(samples.join("expected.txt")).unwrap();
+    for line in expected.lines().filter(|line| !line.starts_with('#')) {
+        let &[name, zone, tool, ref hours @ ..] = &line.split(" | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let (sent, told) = both_ways(&cluster.nodes[0], &samples.join(name), Some(zone).filter(|zone| *zone != "-"));
+        assert_eq!(sent, hours, "{name}");
+        assert!(told.contains(&format!("{name} as {tool}: app from ")), "{told}");
+    }
+}
+
+#[test]
+fn the_shared_cases_give_what_is_expected() {
+    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/cases");
+    let cases = std::env::var_os("HOURMARK_CASES").map_or(cases, Into::into);
+    if !cases.is_dir() {
+        return eprintln!("not checked: there is no {}", cases.display());
+    }
+    let cluster = single(&QUICK);
+    for (name, expected) in [
+        ("01-epoch-seconds.ndjson", &["f01 2026-12-22T20 3 63"][..]),
+        ("03-utf16-powershell.ndjson", &["f03 2026-12-22T20 4 46"]),
+        ("04-array.json", &["f04 2026-12-22T20 4 46"]),
+        ("05-array-pretty.json", &["f05 2026-12-22T20 4 46"]),
+        ("07-objects-as-jq-prints-them.json", &["f07 2026-12-22T20 4 46"]),
+        ("08-objects-without-newlines.json", &["f08 2026-12-22T20 4 46"]),
+        ("11-two-values.ndjson", &["f11 2026-12-22T20 2 30"]),
+        (
+            "14-jmeter.jtl",
+            &["Home Page 2026-12-22T20 1 120", "Home Page 2026-12-22T21 1 95", "Search, fast 2026-12-22T20 1 80"],
+        ),
+        ("15-three-columns.csv", &["f15 2026-12-22T20 2 26"]),
+        ("16-k6.json", &["https://shop.example/cart 2026-12-22T19 1 12.75"]),
+        ("17-k6.csv", &["https://shop.example/cart 2026-12-22T20 1 12.75"]),
+        ("18-nginx-access.log", &["/cart 2026-12-22T19 2 60461"]),
+        ("19-otlp-traces.json", &["checkout 2026-12-22T20 1 12.75"]),
+        ("20-float-millis.ndjson", &["f20 2026-12-22T20 2 41"]),
+        ("22-offset-without-colon.ndjson", &["f22 2026-12-22T19 1 20"]),
+        ("23-name-with-slash.ndjson", &["GET /f23/{id} 2026-12-22T20 1 20"]),
+        ("24-duration-in-nanoseconds.ndjson", &["f24 2026-12-22T20 1 433331475"]),
+    ] {
+        let (sent, told) = both_ways(&cluster.nodes[0], &cases.join(name), None);
+        assert_eq!(sent, expected, "{name}");
+        assert_eq!(told.contains("warning: ") && told.contains("--unit"), name.starts_with("24"), "{told}");
+    }
+    let node = &cluster.nodes[0];
+    let lost = node.get("/v1/apps/GET%20/f23/%7Bid%7D/hours/2026-12-22T20").unwrap();
+    let detail = lost.body["detail"].as_str().unwrap();
+    assert!(lost.status == 404 && detail.contains("%2F") && detail.contains("/v1/hours?app_id="), "{detail}");
+}
+
+#[test]
+fn rejected_lines_are_written_as_they_were_mended_and_sent_alone() {
+    let cluster = single(&[]);
+    let (node, path) = (&cluster.nodes[0], |name: &str| cluster.directory.path().join(name).display().to_string());
+    let (file, rejected) = (path("export.csv"), path("rejected.csv"));
+    let header = "Dienst;Zeit;Dauer;Notiz\n";
+    let bad = "b;01.03.2026 11:00;x;\"zwei\r\nZeilen\"\r\nc;01.03.2261 11:00;0,25;\r\n";
+    std::fs::write(&file, format!("Bericht\n{header}a;01.03.2026 11:00;1,5;\r\n{bad}")).unwrap();
+    let flags = ["--app", "Dienst", "--value", "Dauer", "--unit", "s", "--timezone", "+01:00"];
+    let (code, told) = run(node, &[&["send", &file, "--rejected-lines", &rejected], &flags[..]].concat());
+    assert!(
+        code == 1 && told.contains("line 4: bad_response_time") && told.contains("line 6: timestamp_in_future"),
+        "{told}"
+    );
+    assert_eq!(std::fs::read_to_string(&rejected).unwrap(), [header, bad].concat());
+    let metrics = node.get("/metrics").unwrap().body;
+    assert!(
+        metrics.as_str().unwrap().contains("rejections_total{app_id=\"c\",reason=\"timestamp_in_future\"} 1\n"),
+        "{metrics}"
+    );
+
+    std::fs::write(&rejected, [header, &bad.replace(";x;", ";2;").replace("2261", "2026")].concat()).unwrap();
+    let advised: Vec<&str> = told.lines().last().unwrap().split_whitespace().skip(1).collect();
+    assert!(hourmark(&advised).status.success(), "{told}");
+    assert_eq!(hours(node), ["a 2026-03-01T10 1 1500", "b 2026-03-01T10 1 2000", "c 2026-03-01T10 1 250"]);
+}
+
+#[test]
+fn of_several_files_each_counts_once_and_a_stranger_costs_one_line() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let write = |name: &str, text: &str| {
+        let path = cluster.directory.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let table = write("a.csv", &format!("app,time,latency_ms\n{}", "a,2026-03-01T10:00:00Z,1\n".repeat(50)));
+    let stranger = write("notes.txt", &"Dear all\n".repeat(20_000));
+    let lines = write("b.ndjson", &crate::support::event("b", "2026-03-01T10:00:00Z", "2"));
+    assert_eq!(run(node, &["send", &table, "--body-bytes", "20"]).0, 0);
+    assert!(
+        run(node, &["send", &table]).1.contains("sent before"),
+        "also in other bodies, the first of which had no event"
+    );
+    let (code, told) = run(node, &["send", &table, &stranger, &lines, "--body-bytes", "20"]);
+    assert_eq!((code, told.lines().filter(|line| line.contains("notes.txt")).count()), (1, 1), "{told}");
+    assert_eq!(hours(node), ["a 2026-03-01T10 50 50", "b 2026-03-01T10 1 2"]);
+}
+
+/// Each snippet of the manual has a URL; the bodies are those that the agents' own manuals describe for these settings.
+#[test]
+fn the_urls_of_the_manual_take_what_agents_send() {
+    let cluster = single(&[]);
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/agents.md")).unwrap();
+    let own = r#""service":"APP","took":0.25"#;
+    for (agent, media_type, body) in [
+        ("Vector", "application/x-ndjson", format!(r#"{{"host":"h",{own},"source_type":"file","timestamp":"2026-03-01T10:00:00.123456789Z"}}"#)),
+        ("Fluent Bit", "application/x-ndjson", format!("{{\"date\":1772359200.123456,{own}}}\n")),
+        (
+            "Telegraf",
+            "text/plain; charset=utf-8",
+            r#"{"metrics":[{"fields":{"took":0.25},"name":"tail","tags":{"host":"h","service":"APP"},"timestamp":1772359200}]}"#.to_owned(),
+        ),
+        ("Logstash", "application/json", format!(r#"[{{"@timestamp":"2026-03-01T10:00:00.123Z","@version":"1",{own},"host":{{"name":"h"}}}}]"#)),
+    ] {
+        let section = manual.split_once(&format!("## {agent}\n")).unwrap().1;
+        let path = section[section.find("/v1/events?").unwrap()..].split(['"', '\n']).next().unwrap();
+        let body = body.replace("APP", agent);
+        let answer = request(&cluster.nodes[0].http, "POST", path, &[("content-type", media_type)], body.as_bytes()).unwrap();
+        assert!(hours(&cluster.nodes[0]).contains(&format!("{agent} 2026-03-01T10 1 250")), "{answer:?}");
+    }
+}

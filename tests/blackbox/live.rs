@@ -1,0 +1,159 @@
+//! `hourmark send` with input that goes on: a pipe, and a log that is followed.
+
+use crate::support::{Node, Nodes, event, eventually, single};
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+const T: &str = "2026-03-01T10:00:00Z";
+const HEADER: &str = "app,time,latency_ms\n";
+
+/// A process of `send`, which is killed when dropped.
+struct Send(Child, PathBuf);
+
+impl Send {
+    fn start(cluster: &Nodes, arguments: &[&str]) -> Send {
+        let (mut command, told) = (Command::new(env!("CARGO_BIN_EXE_hourmark")), cluster.directory.path().join("told"));
+        command
+            .arg("send")
+            .args(arguments)
+            .args(["--server", &cluster.nodes[0].http])
+            .current_dir(cluster.directory.path());
+        Send(
+            command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(File::create(&told).unwrap()).spawn().unwrap(),
+            told,
+        )
+    }
+
+    fn following(cluster: &Nodes) -> Send {
+        Send::start(cluster, &["--follow", "app.log", "--state", "state"])
+    }
+
+    fn write(&mut self, text: &str) {
+        self.0.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
+    }
+
+    fn told(&self) -> String {
+        fs::read_to_string(&self.1).unwrap()
+    }
+
+    fn interrupt(mut self) -> (Option<i32>, String) {
+        assert!(Command::new("kill").args(["-INT", &self.0.id().to_string()]).status().unwrap().success());
+        (eventually("its end", || self.0.try_wait().unwrap()).code(), self.told())
+    }
+}
+
+impl Drop for Send {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Rows whose response times are their numbers, so that a sum tells a lost row with a doubled one from neither.
+fn rows(numbers: Range<u64>) -> String {
+    numbers.map(|number| format!("a,{T},{number}\n")).collect()
+}
+
+fn append(path: &Path, text: &str) {
+    File::options().create(true).append(true).open(path).unwrap().write_all(text.as_bytes()).unwrap();
+}
+
+/// Waits until the rows below `end` have counted, and checks that each has once.
+#[track_caller]
+fn counted(node: &Node, end: u64) {
+    let hour = eventually(&format!("{end} events"), || {
+        Some(node.get("/v1/apps/a/hours/2026-03-01T10")?.body).filter(|hour| hour["count"].as_u64() >= Some(end))
+    });
+    assert_eq!((hour["count"].as_u64(), hour["sum_ms"].as_f64()), (Some(end), Some((0..end).sum::<u64>() as f64)));
+}
+
+#[test]
+fn lines_of_an_open_pipe_count_and_an_interruption_loses_none_that_is_whole() {
+    let cluster = single(&[]);
+    let mut send = Send::start(&cluster, &[]);
+    send.write(&[HEADER, &rows(0..2)].concat());
+    counted(&cluster.nodes[0], 2);
+    send.write(&format!("{}a,{T},12", rows(2..5)));
+    let pipe = send.0.stdin.take().unwrap();
+    eventually("an empty pipe", || (rustix::io::ioctl_fionread(&pipe).unwrap() == 0).then_some(()));
+    let (code, told) = send.interrupt();
+    assert!(code == Some(1) && told.contains("all whole lines that were read are sent"), "{told}");
+    counted(&cluster.nodes[0], 5);
+}
+
+#[test]
+fn a_pipe_that_was_cut_by_time_goes_on_without_counting_twice() {
+    let mut cluster = single(&[]);
+    let lines = |numbers: Range<u64>| numbers.map(|number| event("a", T, &number.to_string())).collect::<String>();
+    let mut send = Send::start(&cluster, &["--timeout", "3s"]);
+    for end in [2, 4] {
+        send.write(&lines(end - 2..end));
+        counted(&cluster.nodes[0], end);
+    }
+    cluster.nodes[0].signal("KILL");
+    send.write(&lines(4..7));
+    assert_eq!(eventually("its end", || send.0.try_wait().unwrap()).code(), Some(4));
+    let told = send.told();
+    cluster.nodes[0].start();
+    let mut again = Send::start(
+        &cluster,
+        &told.lines().find(|line| line.contains("--cuts")).unwrap().split_whitespace().collect::<Vec<_>>(),
+    );
+    again.write(&lines(0..9));
+    assert!(again.0.wait().unwrap().success(), "{}", again.told());
+    counted(&cluster.nodes[0], 9);
+}
+
+#[test]
+fn a_log_counts_once_through_every_kind_of_rotation_and_kills() {
+    let mut cluster = single(&[]);
+    let directory = cluster.directory.path().to_owned();
+    let [log, first, second, third] =
+        ["app.log", "app.log.1", "app.log.2", "app.log.3"].map(|name| directory.join(name));
+    append(&directory.join("app.log.9"), &[HEADER, &rows(900..901)].concat());
+    // A second is enough for any file system to tell history from what is rotated later.
+    let history = File::options().write(true).open(directory.join("app.log.9")).unwrap();
+    history.set_modified(std::time::SystemTime::now() - std::time::Duration::from_secs(1)).unwrap();
+    let send = Send::following(&cluster);
+    append(&log, &format!("{HEADER}{}a,{T},1", rows(0..10)));
+    counted(&cluster.nodes[0], 10);
+
+    // Renamed, while its writer goes on in it.
+    fs::rename(&log, &first).unwrap();
+    append(&log, &[HEADER, &rows(11..20)].concat());
+    append(&first, "0\n");
+    counted(&cluster.nodes[0], 20);
+
+    // Copied before its last lines came, truncated, and longer again at once, without a header.
+    fs::copy(&log, &second).unwrap();
+    append(&log, &rows(20..25));
+    counted(&cluster.nodes[0], 25);
+    fs::write(&log, rows(25..60)).unwrap();
+    counted(&cluster.nodes[0], 60);
+
+    // Killed with a request that has no answer; then rotated twice, and compressed.
+    cluster.nodes[0].signal("KILL");
+    append(&log, &rows(60..70));
+    eventually("an attempt", || send.told().contains("no answer yet").then_some(()));
+    drop(send);
+    append(&log, &rows(70..80));
+    fs::write(directory.join("app.log.4.zst"), zstd::encode_all(File::open(&log).unwrap(), 1).unwrap()).unwrap();
+    fs::remove_file(&log).unwrap();
+    append(&third, &[HEADER, &rows(80..90)].concat());
+    append(&log, &[HEADER, &rows(90..100)].concat());
+    cluster.nodes[0].start();
+    let send = Send::following(&cluster);
+    counted(&cluster.nodes[0], 100);
+    assert_eq!(send.interrupt().0, Some(0));
+
+    let send = Send::following(&cluster);
+    append(&log, &rows(100..101));
+    counted(&cluster.nodes[0], 101);
+    let mut second_follower = Send::following(&cluster);
+    assert_eq!(second_follower.0.wait().unwrap().code(), Some(1), "the state is taken");
+    assert_eq!(send.interrupt().0, Some(0));
+    counted(&cluster.nodes[0], 101);
+}
