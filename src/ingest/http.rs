@@ -146,12 +146,12 @@ const SOME_REJECTED: &str = "lines_rejected";
         ("Content-Encoding" = Option<String>, Header, description = "gzip or zstd")
     ),
     request_body(
-        description = "Events: an array of them or one alone, one a line, a columnar batch, or as `application/octet-stream` any file that is recognised",
+        description = "Events: an array of them or one alone, one a line, a columnar batch, or a table. Other files go as `text/plain` or `application/octet-stream`",
         content(
             (Vec<Event> = "application/json", example = json!([{"app_id": "checkout", "timestamp": "2026-11-22T20:15:03.123Z", "response_time_ms": 12.75}])),
             (String = "application/x-ndjson", example = "{\"app_id\":\"checkout\",\"timestamp\":\"2026-11-22T20:15:03.123Z\",\"response_time_ms\":12.75}\n"),
             (Binary = "application/vnd.hourmark.batch"),
-            (Binary = "application/octet-stream")
+            (String = "text/csv", example = "app,time,latency_ms\ncheckout,2026-11-22T20:15:03.123Z,12.75\n")
         )
     ),
     responses(

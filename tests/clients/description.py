@@ -30,8 +30,8 @@ def python_client(tools: Path, work: Path, url: str) -> None:
     environment = os.environ | {"PATH": f"{programs}{os.pathsep}{os.environ['PATH']}", "PYTHONPATH": str(work)}
     said = subprocess.check_output([*generate, "--output-path", "hourmark_client"], cwd=work, env=environment, text=True,
                                    stderr=subprocess.STDOUT)
-    # It knows neither NDJSON nor batches, and must understand all else.
-    assert said.count("WARNING") == said.count("Unsupported content type") <= 2, said
+    # It knows neither NDJSON nor CSV nor batches, and must understand all else.
+    assert said.count("WARNING") == said.count("Unsupported content type") <= 3, said
     subprocess.run([programs / "python", HERE / "generated/use.py", url], env=environment, check=True)
 
 

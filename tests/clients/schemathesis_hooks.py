@@ -2,6 +2,7 @@
 import schemathesis
 
 schemathesis.serializer.alias("application/x-ndjson", "text/plain")
+schemathesis.serializer.alias("text/csv", "text/plain")
 schemathesis.serializer.alias("application/vnd.hourmark.batch", "application/octet-stream")
 
 

@@ -75,7 +75,7 @@ Examples:
   zcat logs-*.gz | hourmark send --server http://10.0.0.5:3600 --server http://10.0.0.6:3600
   hourmark send events.ndjson.zst --rejects rejected.ndjson -o json
   hourmark send results.jtl more-results.jtl.gz
-  hourmark send export.csv --app Service --time Started --value Took --unit s --timezone Europe/Berlin
+  hourmark send export.csv --app Service --value Took --unit s --timezone Europe/Berlin
   hourmark send --follow /var/log/nginx/access.log --fixed-app shop
 
 After a run that failed midway, the message tells how to go on without counting anything twice.")]
@@ -192,7 +192,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
             break;
         }
     }
-    if run.all.totals != Totals::default() || failure.as_ref().is_none_or(|failure| failure.exit != Exit::Usage) {
+    if !run.producer.is_empty() || failure.as_ref().is_none_or(|failure| failure.exit != Exit::Usage) {
         output::print(&run.report.finish(&run.all, &run.producer, arguments.output.format()))?;
     }
     run.advice.into_iter().for_each(tell);

@@ -178,7 +178,7 @@ fn time_flaw(name: &str, time: &str, doubt: time::Doubt, voice: Voice) -> Flaw {
         Doubt::OutOfRange => (Reason::TimestampOutOfRange, "is not within the years 1970 to 2261".to_owned()),
         Doubt::Small => (
             Reason::AmbiguousTimestamp,
-            format!("may be seconds or milliseconds since 1970, both before 1974, or count from elsewhere: {write}"),
+            format!("may be seconds or milliseconds since 1970, both before 1974, or a spreadsheet's days: {write}"),
         ),
         Doubt::Between => {
             let digits = time.bytes().take_while(u8::is_ascii_digit).count();

@@ -56,7 +56,9 @@ fn other_names_are_found_or_given_or_asked_for() {
     assert_unread(line, "", &["in which unit event.took is", "--unit"]);
     assert_events(line, "unit=s", &expected);
     assert_events(&line.replace("took", "durationSeconds"), "", &expected);
-    assert_events(&format!("starting\n{}", line.replace("0.25", "250ms")), "", &expected);
+    let outcome = read(format!("starting\n{}", line.replace("0.25", "250ms")), "");
+    assert_eq!(outcome.events, expected);
+    assert_refused(&outcome, &["1 invalid_json"]);
     assert_eq!(events(line, "fixed=x value=n unit=us"), ["x 2026-12-22T20:15:03.000Z 0.001"]);
     assert_unread(line, "app=checkout", &["--app checkout", "service.name, event.took, n", "--fixed-app checkout"]);
     assert_unread("{\"a\":1,\"b\":2}\n".repeat(500), "", &["NDJSON", "--app", "--time", "--value", "a, b"]);
