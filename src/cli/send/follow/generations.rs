@@ -46,13 +46,17 @@ impl Generation {
     fn is_still_in(&self, file: &mut LogFile) -> bool {
         let is_unchanged =
             file.is_compressed && file.length().ok().is_some_and(|length| Some(length) == self.track.read_up_at);
-        is_unchanged || self.track.fit(file) == Fit::Whole || (!file.is_current && self.track.fit(file) == Fit::Start)
+        (is_unchanged && self.track.begins_like(file))
+            || self.track.fit(file) == Fit::Whole
+            || (!file.is_current && self.track.fit(file) == Fit::Start)
     }
 }
 
 impl Generations {
     pub fn new(log: PathBuf, history_until: i128, tracks: &[Track]) -> Generations {
-        let all = tracks.iter().map(|track| Generation::new(track.clone(), None)).collect();
+        // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
+        let known = tracks.iter().filter(|track| track.has_events);
+        let all = known.map(|track| Generation::new(track.clone(), None)).collect();
         Generations { log, history_until, all, strangers: Vec::new(), surveyed: None }
     }
 
@@ -151,5 +155,22 @@ impl Generations {
             }
             self.all.push(Generation::new(Track::of(&file), Some(file)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_has_got_the_inode_of_an_unread_generation_is_not_read_as_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let other = directory.path().join("other.log");
+        std::fs::write(&other, "lines of something else\n").unwrap();
+        let mut unread = Track::default();
+        unread.inode = other.metadata().unwrap().ino();
+        let mut generations = Generations::new(directory.path().join("app.log"), 0, &[unread]);
+        generations.survey().unwrap();
+        assert!(generations.all.is_empty());
     }
 }
