@@ -11,7 +11,7 @@ pub fn check(input: &[u8]) {
     let recognised = if input.len() % 7 == 6 {
         recognise_lines(input, true, &mapping)
     } else {
-        recognise(input, input.len() % 7 > 0, &mapping)
+        recognise(input, !input.len().is_multiple_of(7), &mapping)
     };
     let Some(plan) = recognised.map_or_else(|unread| unread.plan.map(|plan| *plan), Some) else { return };
     let lines = lines_of(&plan, input, usize::MAX);
