@@ -8,9 +8,11 @@
 
 mod access;
 mod exposition;
+mod rejections;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;
+pub use rejections::RejectionCounts;
 
 use cluster::environment::lock;
 use prometheus_client::collector::Collector;
@@ -60,6 +62,8 @@ pub struct IngestMetrics {
     pub duplicate: Counter,
     /// Lines refused.
     pub rejected: Counter,
+    /// The same by app and reason.
+    pub rejections: RejectionCounts,
     /// Bytes of events after decompression.
     pub bytes: Counter,
     /// Bytes of events taken in and not yet durable.
@@ -198,6 +202,7 @@ impl IngestMetrics {
             accepted: counter(registry, "events_accepted", "Events made durable and counted"),
             duplicate: counter(registry, "events_duplicate", "Events of requests that had been counted before"),
             rejected: counter(registry, "events_rejected", "Lines refused"),
+            rejections: RejectionCounts::register(registry),
             bytes: byte_counter(registry, "received", "Bytes of events after decompression"),
             in_flight_bytes: byte_level(registry, "in_flight", "Bytes of events taken in and not yet durable"),
             clock_skew: counter(
