@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Follows a growing access log while it is rotated in every way, and `send` and nodes are killed: each line must count exactly once.
 
-    HOURMARK_BINARY=target/release/hourmark tests/formats/follow.py [--minutes 10] [--seed 1]
+    HOURMARK_BINARY=target/release/hourmark tests/formats/follow.py [--minutes 10] [--haste 1] [--seed 1]
 
 The response time of a line is its number, so that count and sum together tell a lost line with a doubled one from neither. First it
 measures how long a line takes from the log, and from a pipe, to an answer.
@@ -94,7 +94,7 @@ def soak(cluster: harness.Cluster, directory: Path, send: list[str], options: ar
             while time.monotonic() < end or is_killed:
                 count = chance.randrange(1, 40)
                 text, lines = b"".join(line("soak", number) for number in range(lines, lines + count)), lines + count
-                step = chance.choices(["write", "rename", "copy and truncate", "compress", "kill send"], [400, 3, 3, 3, 5])[0]
+                step = chance.choices(["write", "rename", "copy and truncate", "compress", "kill send"], [400 / options.haste, 3, 3, 3, 5])[0]
                 done[step] += 1
                 if step in ("rename", "copy and truncate"):
                     log.rotate(step != "rename", text)
@@ -131,6 +131,7 @@ def soak(cluster: harness.Cluster, directory: Path, send: list[str], options: ar
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=float, default=10)
+    parser.add_argument("--haste", type=float, default=1, help="how many times as often to rotate, and to kill send")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory, harness.Cluster(3, BASE_PORT, directory) as cluster:

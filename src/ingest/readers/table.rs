@@ -6,7 +6,7 @@
 use super::columns::{COLUMNS_MAX, Choice, Column, Unclear, choose, tool_of};
 use super::encoding::text;
 use super::mapping::Mapping;
-use super::rules::{Cell, Cells, Flaw};
+use super::rules::{Cell, Cells, Flaw, TIME};
 use super::time::looks_like_time;
 use crate::ingest::Reason;
 use std::borrow::Cow;
@@ -49,7 +49,7 @@ pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell
     loop {
         let in_quotes = if matches!(rest, [b'"' | b' ', ..]) { quoted(rest, separator)? } else { None };
         let (cell, end) = in_quotes.unwrap_or_else(|| {
-            let end = memchr::memchr(separator, rest).unwrap_or(rest.len());
+            let end = plain_length(rest, separator);
             (Cow::Borrowed(rest[..end].trim_ascii()), end)
         });
         each(number, cell);
@@ -59,6 +59,23 @@ pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell
             None => return Ok(number),
         }
     }
+}
+
+/// The bytes before the first separator, eight at a time: cells are too short for a call of `memchr` to pay.
+#[inline]
+fn plain_length(text: &[u8], separator: u8) -> usize {
+    const ONES: u64 = u64::from_le_bytes([0x01; 8]);
+    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
+    let (words, rest) = text.as_chunks::<8>();
+    for (number, word) in words.iter().enumerate() {
+        let zeros = u64::from_le_bytes(*word) ^ (ONES * u64::from(separator));
+        // The lowest mark is always a true one.
+        let marks = zeros.wrapping_sub(ONES) & !zeros & HIGHS;
+        if marks != 0 {
+            return 8 * number + (marks.trailing_zeros() / 8) as usize;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|byte| **byte != separator).count()
 }
 
 /// The cell at the start of `text` and its end, if it is in quotes. `"Search" page` is not: its quotes are text.
@@ -87,6 +104,33 @@ impl Table {
     /// The cells of a row; `None` for one that has nothing but separators.
     #[inline]
     pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+        match self.plain_cells(line) {
+            Some([app, time, clock, value, kind]) => {
+                Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
+            }
+            None => self.any_cells(line),
+        }
+    }
+
+    /// The cells of a row of the table's width that has a time and no cell in quotes. `None` leaves a row to [`Table::any_cells`].
+    #[inline]
+    fn plain_cells<'a>(&self, line: &'a [u8]) -> Option<[&'a [u8]; 5]> {
+        let (mut cells, mut rest) = ([&line[..0]; 5], Some(line));
+        for column in 0..self.width {
+            let text = rest.filter(|text| !matches!(text, [b'"' | b' ', ..]))?;
+            let end = plain_length(text, self.separator);
+            let mut places = self.places.get(column).copied().unwrap_or(0);
+            while places != 0 {
+                cells[places.trailing_zeros() as usize] = text[..end].trim_ascii();
+                places &= places - 1;
+            }
+            rest = text.get(end + 1..);
+        }
+        (rest.is_none() && !cells[TIME].is_empty()).then_some(cells)
+    }
+
+    #[inline(never)]
+    fn any_cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
         let (mut cells, mut filled) = (Cells::default(), 0);
         let count = split(line, self.separator, |column, cell| {
             if !cell.is_empty() {

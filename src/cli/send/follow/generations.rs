@@ -24,6 +24,8 @@ pub struct Generation {
     pub file: Option<LogFile>,
     pub plan: Option<Plan>,
     pub read_at: Instant,
+    /// Since when no file in the directory is seen to have it.
+    missed_since: Option<Instant>,
 }
 
 /// The generations of a log, the oldest first.
@@ -39,7 +41,7 @@ pub struct Generations {
 
 impl Generation {
     fn new(track: Track, file: Option<LogFile>) -> Generation {
-        Generation { track, file, plan: None, read_at: Instant::now() }
+        Generation { track, file, plan: None, read_at: Instant::now(), missed_since: None }
     }
 
     /// Whether a file with its inode still has it.
@@ -83,17 +85,23 @@ impl Generations {
         for fit in [Fit::Whole, Fit::Start] {
             unplaced.retain(|number| !self.find_by_content(*number, fit, &mut files));
         }
+        for (number, generation) in self.all.iter_mut().enumerate() {
+            generation.missed_since =
+                unplaced.contains(&number).then(|| generation.missed_since.unwrap_or_else(Instant::now));
+        }
         let mut lost = 0;
         for number in unplaced {
-            let Generation { track, file, read_at, .. } = &mut self.all[number];
+            let Generation { track, file, read_at, missed_since, .. } = &mut self.all[number];
             file.take_if(|file| {
                 read_at.elapsed() > GRACE
                     || files.iter().any(|other| other.inode == file.inode)
                     || track.fit(file) != Fit::Whole
             });
             file.iter_mut().for_each(|file| file.is_current = false);
-            lost += usize::from(file.is_none() && track.has_events);
-            if file.is_none() && (!track.has_events || lost > LOST_MAX) {
+            // A look while rotation renames all files misses many. If they were forgotten, they would be read again.
+            let is_gone = missed_since.is_some_and(|since| since.elapsed() > GRACE);
+            lost += usize::from(file.is_none() && is_gone);
+            if file.is_none() && (!track.has_events || (is_gone && lost > LOST_MAX)) {
                 self.all.remove(number);
             }
         }
@@ -161,6 +169,17 @@ impl Generations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn generations_that_one_look_misses_are_not_forgotten() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut read = Track::default();
+        read.advance(b"an event\n");
+        read.has_events = true;
+        let mut generations = Generations::new(directory.path().join("app.log"), 0, &vec![read; 3 * LOST_MAX]);
+        generations.survey().unwrap();
+        assert_eq!(generations.tracks().len(), 3 * LOST_MAX);
+    }
 
     #[test]
     fn a_file_that_has_got_the_inode_of_an_unread_generation_is_not_read_as_it() {

@@ -142,7 +142,7 @@ impl Follower<'_> {
 
     /// The next whole records of a generation. Its track is moved behind them, in memory.
     fn read(&mut self, number: usize) -> Result<Option<(Body, Plan)>, Failure> {
-        let Generation { track, file: Some(file), plan, read_at } = &mut self.generations.all[number] else {
+        let Generation { track, file: Some(file), plan, read_at, .. } = &mut self.generations.all[number] else {
             return Ok(None);
         };
         let name = file.path.display().to_string();
