@@ -420,7 +420,7 @@ mod tests {
             assert_eq!(Hello::read(&changed), Err(FrameError::Handshake), "byte {offset} = {value}");
         }
         let welcome = received(Welcome::new(VERSION, Verdict::Welcome, node).frame());
-        for (offset, value) in [(0, 3), (1, 5), (2, 1)] {
+        for (offset, value) in [(0, 3), (1, 7), (2, 1)] {
             let mut header = welcome.header.to_vec();
             header[offset] = value;
             let changed = received(control_frame(FrameType::Welcome, Bytes::from(header)));
