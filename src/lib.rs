@@ -19,3 +19,4 @@ pub mod node;
 mod query;
 pub mod rollup;
 pub mod telemetry;
+pub mod zone;

@@ -1,6 +1,6 @@
 //! What erasing and the retention need from the rest of the node.
 
-use crate::domain::{Erased, Expiry, ProducerId, Retention};
+use crate::domain::{Erased, Expiry, ProducerId, Retention, Window};
 use crate::format::{Command, Token};
 use async_trait::async_trait;
 use cluster::NodeId;
@@ -15,8 +15,16 @@ pub trait Eraser: Send + Sync + 'static {
     /// The retention as far as this node knows it, now.
     fn expiry(&self) -> Expiry;
 
-    /// Changes the retention in the cluster's settings, and returns their revision. `base`: only if they have this one now.
-    async fn set_retention(&self, retention: &Retention, base: Option<u64>) -> Result<u64, CommandError>;
+    /// The window as far as this node knows it.
+    fn window(&self) -> Window;
+
+    /// Changes the cluster's settings, and returns their revision and window. `base`: only if they have this revision now.
+    async fn set(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        base: Option<u64>,
+    ) -> Result<(u64, Window), CommandError>;
 }
 
 /// What a command has done.

@@ -1,5 +1,6 @@
 //! The requests and answers of the routes that erase, and of the settings. The command line uses the same types.
 
+use crate::domain::Window;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -62,6 +63,10 @@ pub struct Settings {
     /// The same for apps whose names begin so. The longest prefix decides.
     #[schema(example = json!({"staging-": "7d"}))]
     pub retention_by_prefix: BTreeMap<String, String>,
+    /// `15m`: hours whose events all come from now on have quarters too. A request without it leaves it as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub window: Option<Window>,
     /// How often they have changed. A request that has it is refused if they have changed since.
     pub revision: Option<u64>,
 }

@@ -61,6 +61,7 @@ impl Filling {
             filled.hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
             filled
         };
+        self.table.set_window(arguments.partition.window());
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;
             assert_eq!(offset, self.folded.map_or(Offset(0), Offset::next), "entries are folded in order, each once");

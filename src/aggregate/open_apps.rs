@@ -45,6 +45,8 @@ struct Windows(Vec<(Hour, Rollup)>);
 pub struct Pending {
     /// Its window.
     pub hour: Hour,
+    /// Its quarter of that hour, if quarters are kept.
+    pub quarter: Option<u8>,
     /// Whether the window was sealed before the event's entry.
     pub is_late: bool,
     /// Its response time.
@@ -113,7 +115,9 @@ impl OpenApp {
 
     /// An estimate of the bytes that the buffered events add to a checkpoint, never less than half of them.
     pub fn pending_bytes(&self) -> usize {
-        PENDING_BYTES * self.pending.len() + PENDING_RUN_BYTES * self.pending_runs
+        // An event may stand in its quarter and in the sketch of its hour.
+        let copies = 1 + usize::from(self.pending.last().is_some_and(|event| event.quarter.is_some()));
+        copies * PENDING_BYTES * self.pending.len() + PENDING_RUN_BYTES * self.pending_runs
     }
 
     /// How many events are buffered.
@@ -156,12 +160,17 @@ impl Windows {
     /// Records events, each in its window. Returns about how many more bytes the windows take in a checkpoint.
     fn record(&mut self, events: &mut [Pending], config: &SketchConfig) -> usize {
         events.sort_unstable_by_key(|event| event.hour);
-        let by_hour = events.chunk_by(|one, other| one.hour == other.hour);
+        let by_hour = events.chunk_by_mut(|one, other| one.hour == other.hour);
         let grown = by_hour.map(|events| {
             let window = self.window(events[0].hour);
             let bytes_before = encoded_bytes(window);
-            let late = events.iter().filter(|event| event.is_late).count();
-            window.record_all(events.iter().map(|event| event.value), late, config);
+            if events[0].quarter.is_some() {
+                events.sort_unstable_by_key(|event| event.quarter);
+            }
+            for events in events.chunk_by(|one, other| one.quarter == other.quarter) {
+                let late = events.iter().filter(|event| event.is_late).count();
+                window.record_in(events[0].quarter, events.iter().map(|event| event.value), late, config);
+            }
             encoded_bytes(window).saturating_sub(bytes_before)
         });
         grown.sum()
@@ -182,13 +191,15 @@ impl Windows {
 
 /// An estimate of the bytes that a delta takes in a checkpoint, never less than half of them. An empty delta takes none.
 fn encoded_bytes(delta: &Rollup) -> usize {
-    match delta.values() {
-        Values::Exact(values) if values.is_empty() => 0,
-        // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
-        Values::Exact(values) => 64 + 6 * values.len(),
-        // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
-        Values::Sketch(sketch) => 32 + 3 * sketch.width(),
-    }
+    let quarters: usize = delta.quarters().into_iter().flatten().map(encoded_bytes).sum();
+    quarters
+        + match delta.values() {
+            Values::Exact(values) if values.is_empty() => 0,
+            // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
+            Values::Exact(values) => 64 + 6 * values.len(),
+            // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
+            Values::Sketch(sketch) => 32 + 3 * sketch.width(),
+        }
 }
 
 /// The low bits of XXH3 are the app's slot, and a partition's apps share many of them. The hash table needs bits that differ, so
@@ -202,7 +213,7 @@ mod tests {
     use super::*;
 
     fn event(hour: u32, value: u64) -> Pending {
-        Pending { hour: Hour(hour), is_late: value.is_multiple_of(2), value: ResponseTime(value) }
+        Pending { hour: Hour(hour), quarter: None, is_late: value.is_multiple_of(2), value: ResponseTime(value) }
     }
 
     #[test]

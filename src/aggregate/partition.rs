@@ -2,7 +2,7 @@
 //!
 //! `src/node` implements it with `cluster::Replica` and the stored rollups, the tests with a log in memory.
 
-use crate::domain::{Acceptance, AppId, Expiry, Hour};
+use crate::domain::{Acceptance, AppId, Expiry, Hour, Window};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -40,6 +40,11 @@ pub trait Partition: Send + Sync + 'static {
     /// The last expiry that they have carried out.
     fn expiry(&self) -> Expiry {
         Expiry::default()
+    }
+
+    /// The window that the cluster's settings ask for now.
+    fn window(&self) -> Window {
+        Window::Hour
     }
 
     /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the

@@ -6,9 +6,13 @@
 use super::imports::{Arrival, Imports};
 use super::open_apps::{OpenApps, PENDING_MAX, Pending};
 use super::watermark::Watermark;
-use crate::domain::{Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
-use crate::format::{self, AppHours, AppSelection, Batch, EventsEntry, FilledHours, Quarantined, Tally};
-use std::ops::Range;
+use crate::domain::{
+    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Quarter, ResponseTime, Rollup, SketchConfig, Window,
+};
+use crate::format::{
+    self, AppHours, AppSelection, Batch, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned, Tally,
+};
+use std::ops::{Bound, Range, RangeBounds};
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be folded.
 #[derive(Debug, Clone)]
@@ -20,6 +24,8 @@ pub struct WindowTable {
     late: u64,
     /// Events of one app that are buffered before they are recorded in their windows.
     pending_max: usize,
+    /// Whether events are recorded in the quarters of their hours too.
+    window: Window,
     /// See [`WindowTable::bytes`].
     bytes: usize,
 }
@@ -44,6 +50,7 @@ impl Default for WindowTable {
             entries: 0,
             late: 0,
             pending_max: PENDING_MAX,
+            window: Window::Hour,
             bytes: 0,
         }
     }
@@ -54,6 +61,11 @@ impl WindowTable {
     /// being folded, and so points to it.
     pub fn recording_at_once() -> WindowTable {
         WindowTable { pending_max: 1, ..WindowTable::default() }
+    }
+
+    /// Sets the window of the events that are folded from now on.
+    pub fn set_window(&mut self, window: Window) {
+        self.window = window;
     }
 
     /// Folds an entry into a table that nothing came before, see [`WindowTable::fold_after`].
@@ -188,6 +200,27 @@ impl WindowTable {
         apps.filter_map(|app| app.span().map(|(first, last)| AppHours { app: app.id.clone(), first, last })).collect()
     }
 
+    /// A page of a scan.
+    pub fn scan(&self, selection: &ScanSelection, config: &SketchConfig) -> Scanned {
+        let ScanSelection { apps: filter, periods, reads_max, .. } = selection;
+        let names = (selection.first_name(), Bound::Unbounded);
+        let is_selected = |name: &str| RangeBounds::<str>::contains(&names, name) && filter.has(name);
+        let apps = match filter.is_prefix {
+            true => self.apps.first(reads_max.saturating_add(1), is_selected),
+            false => self.apps.find(&filter.text).filter(|app| is_selected(app.id.as_str())).into_iter().collect(),
+        };
+        let (mut scanned, mut reads, span) = (Scanned::default(), 0, periods.span());
+        for (place, app) in apps.iter().enumerate() {
+            let deltas = app.deltas(&span, config);
+            deltas.iter().for_each(|(hour, delta)| scanned.add(&app.id, *hour, delta, periods, config));
+            reads += 1 + deltas.len();
+            if reads >= *reads_max && place + 1 < apps.len() {
+                return Scanned { through: Some(app.id.clone()), ..scanned };
+            }
+        }
+        scanned
+    }
+
     /// Folds one app's events: buffers them, and records them in their windows whenever the buffer is full.
     fn fold_app(
         &mut self,
@@ -226,10 +259,11 @@ impl WindowTable {
             self.bytes -= app.pending_bytes();
             let mut late = 0;
             app.add(events.iter().map(|(time, value)| {
-                let hour = time.hour();
+                let at = Quarter::at(*time);
+                let (hour, quarter) = (at.hour(), (self.window == Window::Quarter).then_some(at.place()));
                 let is_late = u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour));
                 late += u64::from(is_late);
-                Pending { hour, is_late, value: *value }
+                Pending { hour, quarter, is_late, value: *value }
             }));
             self.late += late;
             if app.pending() >= self.pending_max {

@@ -1,4 +1,4 @@
-//! `hourmark settings`: shows and changes how long hours are kept.
+//! `hourmark settings`: shows and changes how long hours are kept, and whether they have quarters.
 
 use super::confirm::{Confirmation, new_key, tell_outcome};
 use super::connection::Connection;
@@ -7,8 +7,9 @@ use super::output::{self, Format, Output, Table, json};
 use clap::ArgGroup;
 use hourmark::admin::{Settings, SettingsChange};
 use hourmark::client::Method;
+use hourmark::domain::Window;
 
-/// Show or change how long hours are kept
+/// Show or change how long hours are kept, and whether they have quarters
 ///
 /// An hour is erased when it ended longer ago than the retention of its app, and events for it are refused from then on. Of several
 /// prefixes that fit an app, the longest decides. A change that erases anything shows it first, and asks.
@@ -18,7 +19,8 @@ Examples:
   hourmark settings
   hourmark settings --retention 400d                     all apps
   hourmark settings --retention 7d --prefix staging-     except these
-  hourmark settings --unset --prefix staging-")]
+  hourmark settings --unset --prefix staging-
+  hourmark settings --window 15m                         quarters of an hour from now on")]
 pub struct Arguments {
     /// Keep hours for so long: hours or days like 36h or 90d, or forever
     #[arg(long, value_name = "DURATION", group = "change")]
@@ -29,6 +31,9 @@ pub struct Arguments {
     /// Only for apps whose names begin so
     #[arg(long, requires = "change")]
     prefix: Option<String>,
+    /// 15m: hours whose events all come from now on have quarters too, which take more room; 1h: they have none
+    #[arg(long, value_parser = ["1h", "15m"], conflicts_with = "change")]
+    window: Option<String>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -42,6 +47,9 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     let mut settings: Settings = client.ask("/v1/settings", confirmation.timeout).await?;
     match (arguments.retention.clone(), arguments.prefix.clone()) {
+        (None, None) if let Some(window) = &arguments.window => {
+            settings.window = Some(if window == "1h" { Window::Hour } else { Window::Quarter });
+        }
         (None, None) => return show(&settings, arguments.output.format()),
         (Some(retention), None) => settings.retention = retention,
         (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
@@ -74,7 +82,7 @@ fn show(settings: &Settings, format: Format) -> Outcome {
     table.rows.push(vec![if format == Format::Table { "(any)" } else { "" }.to_owned(), settings.retention.clone()]);
     table.rows.extend(settings.retention_by_prefix.iter().map(|(prefix, kept)| vec![prefix.clone(), kept.clone()]));
     output::print(&match format {
-        Format::Table => table.to_text(),
+        Format::Table => format!("{}\nwindow: {}\n", table.to_text(), settings.window.unwrap_or_default()),
         Format::Csv => table.to_csv(),
         Format::Json => json(settings),
     })

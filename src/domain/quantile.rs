@@ -22,9 +22,12 @@ impl Quantile {
         self.0
     }
 
-    /// The rank, from 0 in sorted order, of the value it stands for among `count` (at least 1): `floor(q * (count - 1))`.
-    pub fn rank(self, count: u64) -> u64 {
-        ((self.0 * count.saturating_sub(1) as f64) as u64).min(count.saturating_sub(1))
+    /// Where it lies among `count` sorted values (at least 1), counted from 0: `q * (count - 1)`, as the rank of the value below, and
+    /// the part of the way from there to the next one.
+    pub fn place(self, count: u64) -> (u64, f64) {
+        let last = count.saturating_sub(1);
+        let place = self.0 * last as f64;
+        if (place as u64) < last { (place as u64, place.fract()) } else { (last, 0.0) }
     }
 }
 
@@ -59,7 +62,7 @@ mod tests {
 
     #[test]
     fn ranks_are_floored_and_stay_below_the_count() {
-        let rank = |q: f64, count| Quantile::new(q).unwrap().rank(count);
+        let rank = |q: f64, count| Quantile::new(q).unwrap().place(count).0;
         assert_eq!([rank(0.0, 1), rank(1.0, 1), rank(0.5, 2), rank(0.5, 3), rank(0.5, 4)], [0, 0, 0, 1, 1]);
         assert_eq!([rank(0.9, 11), rank(0.99, 101), rank(1.0, 101), rank(0.999, 10)], [9, 99, 100, 8]);
         assert_eq!(rank(1.0, u64::MAX), u64::MAX - 1);

@@ -2,9 +2,11 @@
 //!
 //! A rollup depends only on which values it holds and how many of them were late. Recording and merging may happen in any order
 //! and grouping, and the results are equal to the last bit. Replicas rely on it.
+//!
+//! The rollup of an hour may also have one for each of its quarters. It has them as long as every value came with its quarter.
 
 use super::ratio;
-use super::{NS_PER_MS, Quantile, ResponseTime, Sketch, SketchConfig};
+use super::{NS_PER_MS, QUARTERS, ResponseTime, Sketch, SketchConfig};
 
 /// Up to this many values are kept one by one, so that quantiles of small rollups are exact.
 pub const EXACT_VALUES_MAX: usize = 64;
@@ -12,10 +14,6 @@ pub const EXACT_VALUES_MAX: usize = 64;
 /// The largest count that is accepted from outside: a billion events a second for three days, all in one hour. Sums and merges of
 /// accepted rollups cannot overflow.
 const COUNT_MAX: u64 = 1 << 48;
-
-/// Relative error that rounding may add to the edges of a bin. `ln` and the division after it err by some 3e-13 of a bin for keys
-/// up to 1,320, which is 6e-15 of the value; this is far above it.
-const EDGE_SLACK: f64 = 1e-12;
 
 /// Count, sum, extremes and distribution of a multiset of response times.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,6 +24,8 @@ pub struct Rollup {
     min: ResponseTime,
     max: ResponseTime,
     values: Values,
+    /// Together they have exactly the values above, and none has quarters itself.
+    quarters: Option<Box<[Rollup; QUARTERS]>>,
 }
 
 /// The distribution of a rollup's values.
@@ -43,19 +43,6 @@ impl Default for Values {
     }
 }
 
-/// The value of a quantile in ms, with bounds for the true value.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Estimate {
-    /// The estimate. It is exact if both bounds are equal.
-    pub value_ms: f64,
-    /// The true value is not below this.
-    pub low_ms: f64,
-    /// The true value is not above this.
-    pub high_ms: f64,
-    /// The true value, if it is known. A double cannot hold all digits of a long one.
-    pub exact: Option<ResponseTime>,
-}
-
 impl Rollup {
     /// A rollup of these values, ascending, in ns. `None` if there are too many, one is too large, they are out of order, or
     /// `late` is larger than their number.
@@ -71,6 +58,7 @@ impl Rollup {
             min: ResponseTime(min),
             max: ResponseTime(max),
             values: Values::Exact(values),
+            quarters: None,
         })
     }
 
@@ -81,11 +69,33 @@ impl Rollup {
         let is_whole =
             (EXACT_VALUES_MAX as u64 + 1..=COUNT_MAX).contains(&count) && min <= max && max <= ResponseTime::MAX;
         let is_whole = is_whole && sums.contains(&sum_ns) && late <= count;
-        is_whole.then_some(Rollup { count, late, sum_ns, min, max, values: Values::Sketch(sketch) })
+        is_whole.then_some(Rollup { count, late, sum_ns, min, max, values: Values::Sketch(sketch), quarters: None })
+    }
+
+    /// The rollup of an hour with these quarters, which have none of their own. `sketch`: that of all their values, if
+    /// [`Rollup::has_own_sketch`]. `None` if they have no value or contradict it.
+    pub fn of_quarters(quarters: [Rollup; QUARTERS], sketch: Option<Sketch>) -> Option<Rollup> {
+        let (mut exact, mut merged) = (Vec::new(), Sketch::default());
+        let filled = || quarters.iter().filter(|quarter| quarter.count > 0);
+        filled().for_each(|quarter| match &quarter.values {
+            Values::Exact(values) => exact.extend_from_slice(values),
+            Values::Sketch(sketch) => merged.merge(sketch),
+        });
+        exact.sort_unstable();
+        let (count, late) = (filled().map(Rollup::count).sum::<u64>(), filled().map(Rollup::late).sum());
+        let (min, max) = (filled().map(Rollup::min).min()?, filled().map(Rollup::max).max()?);
+        let had_sketch = sketch.is_some();
+        let mut whole = match count <= EXACT_VALUES_MAX as u64 {
+            true => Rollup::of_exact(late, exact)?,
+            false => Rollup::of_sketch(late, filled().map(Rollup::sum_ns).sum(), min, max, sketch.unwrap_or(merged))?,
+        };
+        whole.quarters = Some(Box::new(quarters));
+        (whole.count == count && whole.has_own_sketch() == had_sketch).then_some(whole)
     }
 
     /// Adds one value.
     pub fn record(&mut self, value: ResponseTime, is_late: bool, config: &SketchConfig) {
+        self.quarters = None;
         self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
         self.count += 1;
@@ -103,8 +113,28 @@ impl Rollup {
         }
     }
 
-    /// Adds values, `late` of which were late. The result is that of [`Rollup::record`] for each, but cheaper.
-    pub fn record_all(
+    /// Adds values of one quarter (from 0) or of the whole hour, `late` of which were late. Cheaper than [`Rollup::record`] for each.
+    pub fn record_in(
+        &mut self,
+        quarter: Option<u8>,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        late: usize,
+        config: &SketchConfig,
+    ) {
+        if values.len() == 0 {
+            return;
+        }
+        if self.count == 0 && quarter.is_some() {
+            self.quarters = Some(Box::default());
+        }
+        match (&mut self.quarters, quarter) {
+            (Some(quarters), Some(place)) => quarters[usize::from(place)].record_all(values.clone(), late, config),
+            _ => self.quarters = None,
+        }
+        self.record_all(values, late, config);
+    }
+
+    fn record_all(
         &mut self,
         values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
         late: usize,
@@ -116,9 +146,6 @@ impl Rollup {
             sum_ns += u128::from(value.0);
             min = min.min(value);
             max = max.max(value);
-        }
-        if count == 0 {
-            return;
         }
         self.min = if self.count == 0 { min } else { self.min.min(min) };
         self.max = self.max.max(max);
@@ -141,6 +168,22 @@ impl Rollup {
 
     /// Adds all values of `other`, which must be of the same configuration.
     pub fn merge(&mut self, other: &Rollup, config: &SketchConfig) {
+        let quarters = match (self.quarters.take(), &other.quarters) {
+            (Some(mut own), Some(others)) => {
+                own.iter_mut().zip(others.iter()).for_each(|(own, other)| own.merge_whole(other, config));
+                Some(own)
+            }
+            (own, _) if other.count == 0 => own,
+            (_, others) if self.count == 0 => others.clone(),
+            _ => None,
+        };
+        self.merge_whole(other, config);
+        self.quarters = quarters;
+    }
+
+    /// Like [`Rollup::merge`] for a rollup of another hour or app: the result has no quarters.
+    pub fn merge_whole(&mut self, other: &Rollup, config: &SketchConfig) {
+        self.quarters = None;
         if other.count == 0 {
             return;
         }
@@ -202,6 +245,17 @@ impl Rollup {
         &self.values
     }
 
+    /// Its quarters, if all values came with one.
+    pub fn quarters(&self) -> Option<&[Rollup; QUARTERS]> {
+        self.quarters.as_deref()
+    }
+
+    /// Whether it has a sketch that does not follow from those of its quarters, because some of them keep their values one by one.
+    pub fn has_own_sketch(&self) -> bool {
+        let is_exact = |quarter: &Rollup| matches!(&quarter.values, Values::Exact(values) if !values.is_empty());
+        matches!(self.values, Values::Sketch(_)) && self.quarters().into_iter().flatten().any(is_exact)
+    }
+
     /// The average in ms, the double nearest to the exact one; zero if there is no value.
     pub fn average_ms(&self) -> f64 {
         if self.count == 0 {
@@ -210,56 +264,14 @@ impl Rollup {
         ratio::nearest(self.sum_ns, u128::from(self.count) * u128::from(NS_PER_MS))
     }
 
-    /// The values of quantiles, in the given order, never below the minimum or above the maximum. Empty if the rollup is.
-    pub fn quantiles(&self, quantiles: &[Quantile], config: &SketchConfig) -> Vec<Estimate> {
-        match &self.values {
-            Values::Exact(exact) if exact.is_empty() => Vec::new(),
-            Values::Exact(exact) => quantiles
-                .iter()
-                .map(|quantile| {
-                    let rank = usize::try_from(quantile.rank(self.count)).expect("at most EXACT_VALUES_MAX values");
-                    Estimate::exact(ResponseTime(exact[rank]))
-                })
-                .collect(),
-            Values::Sketch(sketch) => sketch
-                .quantiles(quantiles, config)
-                .into_iter()
-                .zip(quantiles)
-                .map(|(estimate, quantile)| self.bounded(estimate, *quantile, config.relative_accuracy()))
-                .collect(),
-        }
-    }
-
     /// Bytes it takes in memory.
     pub fn memory_bytes(&self) -> usize {
         size_of::<Rollup>()
+            + self.quarters().into_iter().flatten().map(Rollup::memory_bytes).sum::<usize>()
             + match &self.values {
                 Values::Exact(exact) => exact.capacity() * size_of::<u64>(),
                 Values::Sketch(sketch) => sketch.memory_bytes(),
             }
-    }
-
-    /// An estimate with its bounds, limited to the exact minimum and maximum.
-    fn bounded(&self, estimate_ms: f64, quantile: Quantile, accuracy: f64) -> Estimate {
-        match quantile.rank(self.count) {
-            0 => return Estimate::exact(self.min),
-            rank if rank + 1 == self.count => return Estimate::exact(self.max),
-            _ => {}
-        }
-        let (min, max) = (self.min.as_ms(), self.max.as_ms());
-        Estimate {
-            value_ms: estimate_ms.clamp(min, max),
-            low_ms: (estimate_ms / (1.0 + accuracy) * (1.0 - EDGE_SLACK)).clamp(min, max),
-            high_ms: (estimate_ms / (1.0 - accuracy) * (1.0 + EDGE_SLACK)).clamp(min, max),
-            exact: None,
-        }
-    }
-}
-
-impl Estimate {
-    fn exact(value: ResponseTime) -> Estimate {
-        let value_ms = value.as_ms();
-        Estimate { value_ms, low_ms: value_ms, high_ms: value_ms, exact: Some(value) }
     }
 }
 
@@ -278,30 +290,8 @@ mod tests {
     fn small_rollup_is_exact() {
         let config = SketchConfig::default();
         let rollup = rollup_of(&[3_000_000, 1_000_000, 2_000_000, 10_000_000], &config);
-        let median = rollup.quantiles(&[Quantile::MEDIAN], &config)[0];
-        assert_eq!(median, Estimate { value_ms: 2.0, low_ms: 2.0, high_ms: 2.0, exact: Some(ResponseTime(2_000_000)) });
         assert_eq!(rollup.average_ms(), 4.0);
         assert_eq!((rollup.min().as_ms(), rollup.max().as_ms()), (1.0, 10.0));
-    }
-
-    #[test]
-    fn empty_rollup_has_no_quantiles() {
-        assert!(Rollup::default().quantiles(&[Quantile::MEDIAN], &SketchConfig::default()).is_empty());
-    }
-
-    #[test]
-    fn bounds_hold_for_values_on_the_edges_of_bins() {
-        let config = SketchConfig::default();
-        for key in -690..1266 {
-            let edge = (f64::from(key) * (1.01f64 / 0.99).ln()).exp() * 1e6;
-            for ns in (edge as u64).saturating_sub(1).max(2)..=(edge as u64 + 2).min(ResponseTime::MAX.0 - 1) {
-                let mut rollup = rollup_of(&[ns; 100], &config);
-                rollup.record(ResponseTime(1), false, &config);
-                rollup.record(ResponseTime::MAX, false, &config);
-                let (truth, estimate) = (ResponseTime(ns).as_ms(), rollup.quantiles(&[Quantile::MEDIAN], &config)[0]);
-                assert!(estimate.low_ms <= truth && truth <= estimate.high_ms, "{truth} in {estimate:?}");
-            }
-        }
     }
 
     #[test]
@@ -352,7 +342,7 @@ mod tests {
             let (mut together, mut single) = (Rollup::default(), Rollup::default());
             for (values, are_late) in runs {
                 let late = if are_late { values.len() / 2 } else { 0 };
-                together.record_all(values.iter().map(|value| ResponseTime(*value)), late, &config);
+                together.record_in(None, values.iter().map(|value| ResponseTime(*value)), late, &config);
                 for (index, value) in values.iter().enumerate() {
                     single.record(ResponseTime(*value), index < late, &config);
                 }
@@ -397,18 +387,32 @@ mod tests {
         }
 
         #[test]
-        fn quantiles_rise_and_bound_the_truth(mut values in prop::collection::vec(0u64..=ResponseTime::MAX.0, 1..200)) {
+        fn quarters_are_kept_in_any_order_unless_a_value_came_without_one(
+            mut parts in prop::collection::vec((prop::option::weighted(0.9, 0u8..4), prop::collection::vec(0u64..999, 0..50)), 0..8),
+        ) {
             let config = SketchConfig::default();
-            let rollup = rollup_of(&values, &config);
-            values.sort_unstable();
-            let quantiles: Vec<Quantile> = (0..=20).map(|step| Quantile::new(f64::from(step) / 20.0).unwrap()).collect();
-            let estimates = rollup.quantiles(&quantiles, &config);
-            for (quantile, estimate) in quantiles.iter().zip(&estimates) {
-                let truth = ResponseTime(values[quantile.rank(rollup.count()) as usize]).as_ms();
-                prop_assert!(estimate.low_ms <= truth && truth <= estimate.high_ms, "{truth} in {estimate:?}");
-                prop_assert!((estimate.value_ms - truth).abs() <= truth * (0.01 + EDGE_SLACK));
+            let (mut recorded, mut merged) = (Rollup::default(), Rollup::default());
+            let record = |rollup: &mut Rollup, (place, values): &(Option<u8>, Vec<u64>)| {
+                rollup.record_in(*place, values.iter().copied().map(ResponseTime), 0, &config);
+            };
+            parts.iter().for_each(|part| record(&mut recorded, part));
+            for part in parts.iter().rev() {
+                let mut delta = Rollup::default();
+                record(&mut delta, part);
+                merged.merge(&delta, &config);
             }
-            prop_assert!(estimates.windows(2).all(|pair| pair[0].value_ms <= pair[1].value_ms));
+            prop_assert_eq!(&merged, &recorded);
+            parts.retain(|(_, values)| !values.is_empty());
+            let values_of = |wanted: &dyn Fn(Option<u8>) -> bool| {
+                let values: Vec<u64> = parts.iter().filter(|part| wanted(part.0)).flat_map(|part| part.1.clone()).collect();
+                rollup_of(&values, &config)
+            };
+            let is_divided = !parts.is_empty() && parts.iter().all(|(place, _)| place.is_some());
+            let quarters = is_divided.then(|| [0, 1, 2, 3].map(|wanted| values_of(&|place| place == Some(wanted))));
+            prop_assert_eq!(merged.quarters(), quarters.as_ref());
+            let mut whole = Rollup::default();
+            whole.merge_whole(&merged, &config);
+            prop_assert_eq!(whole, values_of(&|_| true));
         }
     }
 }

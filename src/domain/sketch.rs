@@ -6,7 +6,7 @@
 //! does.)
 
 use super::counts::Counts;
-use super::{Quantile, ResponseTime};
+use super::{Below, ResponseTime};
 use cluster::environment::lock;
 use sketches_ddsketch::{Config, DDSketch};
 use std::sync::{Arc, Mutex};
@@ -249,15 +249,34 @@ impl Sketch {
         Some(Sketch { zeros, first_key, counts })
     }
 
-    /// Estimates the values of quantiles in ms, each within the relative accuracy of the true value. Empty if the sketch is.
-    pub fn quantiles(&self, quantiles: &[Quantile], config: &SketchConfig) -> Vec<f64> {
+    /// Estimates the values of ranks (from 0, neither the first nor the last) in ms, each within the relative accuracy.
+    pub(super) fn estimator(&self, config: &SketchConfig) -> impl Fn(u64) -> f64 + use<> {
         let mut sketch = DDSketch::new(config.config);
         sketch.add_with_count(0.0, self.zeros);
         for (key, count) in self.bins() {
             // A bin's estimate lies inside the bin (tested), so the crate puts it into the same one.
             sketch.add_with_count(config.config.value(key), count);
         }
-        quantiles.iter().filter_map(|quantile| sketch.quantile(quantile.value()).ok().flatten()).collect()
+        let last = (self.count() - 1) as f64;
+        // The crate rounds the rank of a quantile down.
+        move |rank| sketch.quantile((rank as f64 + 0.5) / last).ok().flatten().expect("the rank is one of the sketch")
+    }
+
+    /// What [`Sketch::estimator`] says of one rank, without a logarithm for each bin.
+    pub(super) fn estimate(&self, rank: u64, config: &SketchConfig) -> f64 {
+        let Some(mut before) = rank.checked_sub(self.zeros) else { return 0.0 };
+        let found = self.bins().find(|(_, count)| before.checked_sub(*count).map(|rest| before = rest).is_none());
+        config.config.value(found.expect("the rank is one of the sketch").0)
+    }
+
+    /// How many values are less than `limit`, which is above zero. Those in its bin are taken to be spread evenly.
+    pub(super) fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
+        let key = config.key(limit);
+        let low = self.zeros + self.bins().take_while(|bin| bin.0 < key).map(|(_, count)| count).sum::<u64>();
+        let begins_bin = config.bin(ResponseTime(limit.0 - 1)) != Some(key);
+        let in_doubt = self.bins().find(|bin| bin.0 == key && !begins_bin).map_or(0, |(_, count)| count);
+        let part = (limit.as_ms().log(config.config.gamma) - f64::from(key)).clamp(0.0, 1.0);
+        Below { count: low + (in_doubt as f64 * part).round() as u64, low, high: low + in_doubt }
     }
 
     /// Bytes it takes in memory.
@@ -411,15 +430,14 @@ mod tests {
         }
 
         #[test]
-        fn estimate_is_within_the_relative_accuracy(mut values in prop::collection::vec(response_time(), 1..300), q in 0.0..=1.0) {
+        fn estimate_is_within_the_relative_accuracy(mut values in prop::collection::vec(response_time(), 3..300), place: prop::sample::Index) {
             let config = SketchConfig::default();
             let mut sketch = Sketch::default();
             values.iter().for_each(|value| sketch.add(*value, &config));
             values.sort_unstable();
-            let quantile = Quantile::new(q).unwrap();
-            let truth = values[quantile.rank(values.len() as u64) as usize].as_ms();
-            let estimate = sketch.quantiles(&[quantile], &config)[0];
-            prop_assert!((estimate - truth).abs() <= truth * config.relative_accuracy() * (1.0 + 1e-9) || q == 0.0 || q == 1.0);
+            let rank = 1 + place.index(values.len() - 2);
+            let (truth, estimate) = (values[rank].as_ms(), sketch.estimator(&config)(rank as u64));
+            prop_assert!((estimate - truth).abs() <= truth * config.relative_accuracy() * (1.0 + 1e-9));
         }
     }
 }

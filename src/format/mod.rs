@@ -14,6 +14,7 @@ pub mod golden;
 mod level;
 mod reads;
 mod rollup;
+mod scan;
 mod token;
 
 pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
@@ -22,10 +23,11 @@ pub use checkpoint::{Checkpoint, CheckpointAnswer, CheckpointReader, Consumed, D
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
-pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS};
+pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS, LEVEL_SCANS};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt,
     StoredHours, StoredSummary,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
+pub use scan::{AppFilter, AppRollups, Periods, ScanSelection, Scanned, StoredScan, add_to};
 pub use token::{Token, TokenError};

@@ -3,7 +3,7 @@
 //! These are no byte layouts. They are here because `query` asks, and `rollup` (stored rows) and `aggregate` (open windows) answer.
 //! Those that are serialized are parts of messages in `query`, so their fields keep their order and types.
 
-use super::StoredRollup;
+use super::{ScanSelection, Scanned, StoredRollup};
 use crate::domain::{AppId, Hour, Rollup};
 use cluster::Offset;
 use serde::{Deserialize, Serialize};
@@ -112,6 +112,8 @@ pub enum OpenSelection {
     Hours(AppId, Range<Hour>),
     /// The apps that have any.
     Apps(AppSelection),
+    /// Those of many apps.
+    Scan(ScanSelection),
 }
 
 /// What is not yet in the stored rollups, table by table, oldest first.
@@ -137,4 +139,6 @@ pub struct OpenTable {
     pub deltas: Vec<(Hour, Rollup)>,
     /// For [`OpenSelection::Apps`]: the apps in the order of their names.
     pub apps: Vec<AppHours>,
+    /// For [`OpenSelection::Scan`].
+    pub scanned: Scanned,
 }

@@ -9,17 +9,24 @@
 //! | sketch: zeros, bins | varints | values that are zero, number of bins |
 //! | sketch: bin | varints each | key as zigzag difference to the key before (first: to 0), count |
 //!
+//! A rollup with quarters, written from feature level 3 on, has the kind 16 plus one bit (the lowest for the first) for each quarter that
+//! has events. Their rollups follow. The numbers of the hour follow from them, except a sketch that has exact values of a quarter in it:
+//! its zeros and bins come last.
+//!
 //! The bin with key `k` counts the values with `floor(ln(ms) / ln(gamma)) = k`, where `gamma = (1 + a) / (1 - a)`. The relative accuracy
 //! `a` is a setting of the cluster, and not in the bytes.
 //!
 //! A stored rollup is a sealed layout (version 1, CRC32C) of: revision (varint), the rollup.
 
 use super::codec::{self, Error, Reader, put_varint, unzigzag, zigzag};
-use crate::domain::{BINS_MAX, EXACT_VALUES_MAX, ResponseTime, Rollup, Sketch, Values};
+use crate::domain::{BINS_MAX, EXACT_VALUES_MAX, QUARTERS, ResponseTime, Rollup, Sketch, Values};
 use bytes::Bytes;
 
 const LAYOUT: &str = "rollup";
 pub(super) const VERSION: u8 = 1;
+
+/// The bit of the kind that says that quarters follow.
+const HAS_QUARTERS: u8 = 1 << QUARTERS;
 
 /// A rollup as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -65,6 +72,18 @@ pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
 
 /// Like [`put`], with exact values in units of 10^`scale` ns, which must divide them.
 pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
+    let Some(quarters) = rollup.quarters() else { return put_whole(out, rollup, scale) };
+    let filled = || quarters.iter().enumerate().filter(|(_, quarter)| quarter.count() > 0);
+    out.push(filled().fold(HAS_QUARTERS, |kind, (place, _)| kind | 1 << place));
+    filled().for_each(|(_, quarter)| put_whole(out, quarter, scale));
+    if let Values::Sketch(sketch) = rollup.values()
+        && rollup.has_own_sketch()
+    {
+        put_sketch(out, sketch);
+    }
+}
+
+fn put_whole(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
     out.push(u8::from(matches!(rollup.values(), Values::Sketch(_))));
     put_varint(out, u128::from(rollup.late()));
     match rollup.values() {
@@ -80,15 +99,19 @@ pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
             put_varint(out, rollup.sum_ns());
             put_varint(out, u128::from(rollup.min().0));
             put_varint(out, u128::from(rollup.max().0));
-            put_varint(out, u128::from(sketch.zeros()));
-            put_varint(out, sketch.bins().count() as u128);
-            let mut before = 0;
-            for (key, count) in sketch.bins() {
-                put_varint(out, u128::from(zigzag(i64::from(key) - before)));
-                put_varint(out, u128::from(count));
-                before = i64::from(key);
-            }
+            put_sketch(out, sketch);
         }
+    }
+}
+
+fn put_sketch(out: &mut Vec<u8>, sketch: &Sketch) {
+    put_varint(out, u128::from(sketch.zeros()));
+    put_varint(out, sketch.bins().count() as u128);
+    let mut before = 0;
+    for (key, count) in sketch.bins() {
+        put_varint(out, u128::from(zigzag(i64::from(key) - before)));
+        put_varint(out, u128::from(count));
+        before = i64::from(key);
     }
 }
 
@@ -99,7 +122,26 @@ pub fn take(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
 
 /// Reads what [`put_in`] wrote.
 pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Error> {
-    let (kind, late) = (reader.byte()?, reader.varint()?);
+    let kind = reader.byte()?;
+    if kind >> QUARTERS != 1 {
+        return take_whole(reader, kind, scale);
+    }
+    let mut quarters: [Rollup; QUARTERS] = Default::default();
+    let (mut count, mut has_exact) = (0, false);
+    for (_, quarter) in quarters.iter_mut().enumerate().filter(|(place, _)| kind & 1 << place != 0) {
+        let kind = reader.byte()?;
+        *quarter = take_whole(reader, kind, scale)?;
+        if quarter.count() == 0 {
+            return Err(reader.invalid("quarter"));
+        }
+        (count, has_exact) = (count + quarter.count(), has_exact || matches!(quarter.values(), Values::Exact(_)));
+    }
+    let sketch = (has_exact && count > EXACT_VALUES_MAX as u64).then(|| take_sketch(reader)).transpose()?;
+    Rollup::of_quarters(quarters, sketch).ok_or(reader.invalid("combination of quarters"))
+}
+
+fn take_whole(reader: &mut Reader<'_>, kind: u8, scale: u8) -> Result<Rollup, Error> {
+    let late = reader.varint()?;
     let rollup = match kind {
         0 => Rollup::of_exact(late, take_exact(reader, 10u64.pow(scale.into()))?),
         1 => {
@@ -166,12 +208,32 @@ pub(super) mod tests {
         rollup
     }
 
+    fn in_quarters(counts: [u64; QUARTERS]) -> StoredRollup {
+        let mut rollup = Rollup::default();
+        for (place, count) in (0..).zip(counts) {
+            let values: Vec<_> = (0..count).map(|value| ResponseTime(value * value * 1_000_003 + count)).collect();
+            rollup.record_in(Some(place), values.into_iter(), usize::from(count > 1), &SketchConfig::default());
+        }
+        StoredRollup { revision: 3, rollup }
+    }
+
+    #[test]
+    fn quarters_come_back_however_full_they_are() {
+        let counts = [0, 1, 40, 70];
+        for number in 1..256 {
+            let stored = in_quarters([0, 2, 4, 6].map(|shift| counts[number >> shift & 3]));
+            assert_eq!(StoredRollup::decode(&stored.encode()), Ok(stored));
+        }
+    }
+
     #[test]
     fn layouts_never_change() {
         let few = StoredRollup { revision: 3, rollup: rollup_of(&[12_750_000, 0, 900_000]) };
         let many: Vec<u64> = (0..100).map(|value| value * value * 1_000_003).collect();
         let many = StoredRollup { revision: 700, rollup: rollup_of(&many) };
-        for (name, stored) in [("rollup-exact-v1", few), ("rollup-sketch-v1", many)] {
+        for (name, stored) in
+            [("rollup-exact-v1", few), ("rollup-sketch-v1", many), ("rollup-quarters-v1", in_quarters([2, 0, 70, 1]))]
+        {
             golden::check(name, &stored.encode());
             assert_eq!(StoredRollup::decode(&golden::read(name)), Ok(stored));
         }

@@ -1,6 +1,6 @@
 //! Implements the log that `ingest` appends to.
 
-use super::retention::CurrentExpiry;
+use super::current_settings::CurrentSettings;
 use crate::access::KnownApps;
 use crate::domain::Expiry;
 use crate::ingest::{Append, AppendError};
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// Appends entries through the cluster.
 pub struct ClusterAppend {
     pub cluster: Cluster,
-    pub expiry: CurrentExpiry,
+    pub settings: CurrentSettings,
     pub apps: KnownApps,
 }
 
@@ -24,7 +24,7 @@ impl Append for ClusterAppend {
     }
 
     fn expiry(&self) -> Option<Arc<Expiry>> {
-        self.expiry.get()
+        self.settings.expiry()
     }
 
     fn known_apps(&self) -> Option<&KnownApps> {

@@ -1,13 +1,14 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
+use super::current_settings::{self, CurrentSettings};
 use super::outcomes::{self, Question};
-use super::retention::{self, CurrentExpiry};
 use crate::admin::{CommandError, Eraser, Outcome};
 use crate::domain::{
-    EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits, Verdict, Verdicts,
+    EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits, Verdict, Verdicts, Window,
 };
-use crate::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS};
+use crate::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS, LEVEL_SCANS};
 use crate::http;
+use crate::query::Conditions as _;
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
@@ -35,7 +36,7 @@ const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 pub struct Commands {
     cluster: Cluster,
     environment: Environment,
-    expiry: CurrentExpiry,
+    settings: CurrentSettings,
     /// Identifies this process in its commands, which are numbered apart from its entries of events.
     edge: u128,
     sequences: BTreeMap<PartitionId, AtomicU64>,
@@ -43,10 +44,10 @@ pub struct Commands {
 
 impl Commands {
     /// Gives commands to the partitions of `cluster`.
-    pub fn new(cluster: &Cluster, environment: &Environment, expiry: CurrentExpiry) -> Commands {
+    pub fn new(cluster: &Cluster, environment: &Environment, settings: CurrentSettings) -> Commands {
         let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
         let edge = environment.entropy.next_u128();
-        Commands { cluster: cluster.clone(), environment: environment.clone(), expiry, edge, sequences }
+        Commands { cluster: cluster.clone(), environment: environment.clone(), settings, edge, sequences }
     }
 
     /// Has one partition carry a command out. The feature level must allow it.
@@ -126,12 +127,12 @@ impl Commands {
         parts.into_iter().map(|(partition, apps)| (partition, Selection::Named(apps))).collect()
     }
 
-    fn check_level(&self) -> Result<(), CommandError> {
-        if self.cluster.feature_level() >= LEVEL_COMMANDS {
+    fn check_level(&self, level: u16) -> Result<(), CommandError> {
+        if self.cluster.feature_level() >= level {
             return Ok(());
         }
         let nodes = self.cluster.status().nodes.into_iter();
-        let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < LEVEL_COMMANDS));
+        let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < level));
         let old: Vec<_> = old.map(|node| format!("{} ({})", node.id, node.name)).collect();
         Err(match old.is_empty() {
             true => CommandError::Unavailable("the feature level is about to rise".to_owned()),
@@ -143,7 +144,7 @@ impl Commands {
 #[async_trait]
 impl Eraser for Commands {
     async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
-        self.check_level()?;
+        self.check_level(LEVEL_COMMANDS)?;
         let identity = key.map(|key| identity(key, &command));
         let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
             let part = match command {
@@ -165,21 +166,40 @@ impl Eraser for Commands {
 
     fn expiry(&self) -> Expiry {
         let none = || Expiry { now: EventTime(self.environment.clock.stamp_ms()).hour(), ..Expiry::default() };
-        self.expiry.get().map_or_else(none, |expiry| Expiry::clone(&expiry))
+        self.settings.expiry().map_or_else(none, |expiry| Expiry::clone(&expiry))
     }
 
-    async fn set_retention(&self, retention: &Retention, base: Option<u64>) -> Result<u64, CommandError> {
-        self.check_level()?;
+    fn window(&self) -> Window {
+        self.settings.window()
+    }
+
+    async fn set(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        base: Option<u64>,
+    ) -> Result<(u64, Window), CommandError> {
+        self.check_level(if window == Some(Window::Quarter) { LEVEL_SCANS } else { LEVEL_COMMANDS })?;
         let deadline = Instant::now() + APPEND_TIMEOUT;
         loop {
-            let known = base.unwrap_or_else(|| self.cluster.changeable_settings().0);
+            let (revision, current) =
+                self.settings.get().map(|(expiry, window)| (expiry.revision, window)).unwrap_or_default();
+            // The window stays as the revision has it that is replaced, so this node has to know that one.
+            if base > Some(revision) && window.is_none() {
+                if Instant::now() > deadline {
+                    return Err(CommandError::Conflict);
+                }
+                sleep(CONFLICT_PAUSE).await;
+                continue;
+            }
+            let (known, window) = (base.unwrap_or(revision), window.unwrap_or(current));
             match self
                 .cluster
-                .change_settings(known, retention::encode(retention), deadline)
+                .change_settings(known, current_settings::encode(retention, window), deadline)
                 .await
                 .map_err(not_appended)?
             {
-                Some(revision) => return Ok(revision),
+                Some(revision) => return Ok((revision, window)),
                 None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
                 None => sleep(CONFLICT_PAUSE).await,
             }

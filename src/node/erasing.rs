@@ -1,7 +1,7 @@
 //! What a node does by itself about erasures: lets hours expire, sweeps erased rollups, and gets their bytes out of its files.
 
 use super::commands::Commands;
-use super::retention::CurrentExpiry;
+use super::current_settings::CurrentSettings;
 use crate::domain::{Expiry, Selection};
 use crate::format::Command;
 use crate::rollup::Store;
@@ -25,7 +25,7 @@ pub struct ErasureTasks {
     pub cluster: Cluster,
     pub store: Store,
     pub commands: Arc<Commands>,
-    pub expiry: CurrentExpiry,
+    pub settings: CurrentSettings,
 }
 
 impl ErasureTasks {
@@ -40,9 +40,9 @@ impl ErasureTasks {
     async fn expire(self) {
         loop {
             // Acts on what it has seen a moment ago: the request that changes the settings should be the one that counts what expires.
-            let seen = self.expiry.get();
+            let seen = self.settings.expiry();
             sleep(LOOK_INTERVAL).await;
-            let Some(expiry) = seen.filter(|seen| self.expiry.get().as_ref() == Some(seen)) else { continue };
+            let Some(expiry) = seen.filter(|seen| self.settings.expiry().as_ref() == Some(seen)) else { continue };
             let led = self.cluster.leaderships().borrow().clone();
             let is_due = |id: &_| {
                 self.store.find(*id).is_some_and(|state| !state.has_commands() && expiry.is_due_after(&state.expiry()))

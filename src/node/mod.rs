@@ -9,6 +9,7 @@ mod append;
 mod apps;
 mod certificates;
 mod commands;
+mod current_settings;
 mod erasing;
 mod exposure;
 mod freshness;
@@ -19,7 +20,6 @@ mod partition;
 #[cfg(debug_assertions)]
 mod planted;
 mod reads;
-mod retention;
 mod settings;
 
 pub use certificates::ReadFile;
@@ -42,13 +42,13 @@ use cluster::environment::Environment;
 use cluster::tls::Tls;
 use cluster::{Cluster, log::LogConfig};
 use commands::Commands;
+use current_settings::CurrentSettings;
 use erasing::ErasureTasks;
 use exposure::Exposure;
 use futures::future::BoxFuture;
 use host::ProductHost;
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
-use retention::CurrentExpiry;
 use settings::ClusterSettings;
 use std::sync::Arc;
 use std::time::Duration;
@@ -183,13 +183,19 @@ impl Node {
             cache_bytes_max: config.cache_bytes,
             ..query::Settings::default()
         };
-        let query =
-            Query::new(partitions(&cluster), stored, environment.tasks.clone(), query_settings, metrics.query.clone());
+        let (current, tasks) = (CurrentSettings::new(&cluster, environment), environment.tasks.clone());
+        let query = Query::new(
+            partitions(&cluster),
+            stored,
+            Arc::new(current.clone()),
+            tasks,
+            query_settings,
+            metrics.query.clone(),
+        );
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let expiry = CurrentExpiry::new(&cluster, environment);
-        let eraser = start_erasing(config, environment, &cluster, &store, expiry.clone());
+        let eraser = start_erasing(config, environment, &cluster, &store, current.clone());
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
-        let append = append(ClusterAppend { cluster: cluster.clone(), expiry, apps }, environment);
+        let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
         let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
@@ -265,10 +271,11 @@ async fn start_aggregation(
     let lateness = Duration::from_millis(settings.lateness_ms);
     let bounds = aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
         .within(config.checkpoints_bytes(), cluster.partitions().len());
-    let (found, stored) = (cluster.clone(), store.clone());
+    let (found, stored, current) = (cluster.clone(), store.clone(), CurrentSettings::new(cluster, environment));
     let find: aggregate::FindPartition = Arc::new(move |id| {
         let (replica, state) = (found.replica(id)?, stored.find(id)?);
-        let partition: Arc<dyn aggregate::Partition> = Arc::new(LedPartition { replica, state });
+        let partition: Arc<dyn aggregate::Partition> =
+            Arc::new(LedPartition { replica, state, settings: current.clone() });
         #[cfg(debug_assertions)]
         let partition = planted::partition(partition);
         Some(partition)
@@ -284,10 +291,10 @@ fn start_erasing(
     environment: &Environment,
     cluster: &Cluster,
     store: &Store,
-    expiry: CurrentExpiry,
+    settings: CurrentSettings,
 ) -> Arc<dyn Eraser> {
-    let commands = Arc::new(Commands::new(cluster, environment, expiry.clone()));
-    let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), expiry };
+    let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
+    let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), settings };
     erasing.start(environment, config.write_out_interval);
     #[cfg(debug_assertions)]
     let commands = planted::eraser(commands);

@@ -1,8 +1,10 @@
 //! Implements the partition that `aggregate` reads and checkpoints: a replica of the log with its state machine.
 
+use super::current_settings::CurrentSettings;
 use crate::aggregate::{self, ProposeError};
-use crate::domain::{Acceptance, AppId, Expiry, Hour};
+use crate::domain::{Acceptance, AppId, Expiry, Hour, Window};
 use crate::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use crate::query::Conditions as _;
 use crate::rollup::PartitionState;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -17,6 +19,8 @@ pub struct LedPartition {
     pub replica: Replica,
     /// Its state machine.
     pub state: PartitionState,
+    /// The cluster's settings.
+    pub settings: CurrentSettings,
 }
 
 #[async_trait]
@@ -58,6 +62,10 @@ impl aggregate::Partition for LedPartition {
 
     fn expiry(&self) -> Expiry {
         self.state.expiry()
+    }
+
+    fn window(&self) -> Window {
+        self.settings.window()
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

@@ -2,7 +2,10 @@
 
 use crate::aggregate::{self, Aggregation};
 use crate::domain::Hour;
-use crate::format::{AppSelection, HourSelection, OpenSelection, OpenWindows, StoredApps, StoredHours, StoredSummary};
+use crate::format::{
+    AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours, StoredScan,
+    StoredSummary,
+};
 use crate::query::{AskError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use crate::rollup::{self, PartitionState, Store};
 use async_trait::async_trait;
@@ -125,6 +128,11 @@ impl StoredReads for StoreReads {
         let AppSelection { prefix, after, apps_max } = selection.clone();
         let page = self.tasks.blocking(move || reader.apps(&prefix, after.as_deref(), apps_max)).await;
         page.map_err(|error| failed(&error))
+    }
+
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+        let (reader, selection) = (self.find(partition)?.reader(), selection.clone());
+        self.tasks.blocking(move || reader.scan(&selection)).await.map_err(|error| failed(&error))
     }
 
     async fn wait_consumed(

@@ -3,14 +3,15 @@
 //! The fields `as_of` are here for the description of the interface only. They are always `None`: `as_of` is appended to an answer
 //! after it was serialized ([`super::answer_cache`]).
 
+use super::measures::{Comparison, Measured};
 use super::milliseconds::Milliseconds;
 use super::state::{HourState, Version};
+use super::time_range::{Cut, Times};
 use crate::domain::{AppId, Hour, Quantile, ResponseTime, Rollup, SketchConfig};
 use crate::format::{AppHours, StoredAt};
 use crate::http::Problem;
 use cluster::PartitionId;
 use serde::Serialize;
-use std::ops::Range;
 use utoipa::ToSchema;
 
 /// The rollup of one app and hour.
@@ -47,6 +48,10 @@ pub struct HoursAnswer {
     /// The `cursor` of the next page, or null after the last.
     #[schema(example = "2026-11-23T20")]
     pub next: Option<String>,
+    /// Only if the range begins or ends within a window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cut: Option<Cut>,
     /// How far this node's replica is; only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -59,10 +64,10 @@ pub struct SummaryAnswer {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// When the first hour of the range begins, UTC.
+    /// When the first window of the range begins, UTC.
     #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
     pub from: String,
-    /// When the last hour of the range ends, UTC.
+    /// When the last window of the range ends, UTC.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
     /// How many hours of the range have events.
@@ -70,7 +75,19 @@ pub struct SummaryAnswer {
     pub hours: u64,
     /// Their numbers.
     #[serde(flatten)]
-    pub numbers: Numbers,
+    pub measured: Measured,
+    /// With `compare`, if the earlier range has events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub change: Option<Comparison>,
+    /// The earlier range of `compare`, UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub compared: Option<Times>,
+    /// Only if the range begins or ends within a window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cut: Option<Cut>,
     /// How far this node's replica is; only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -107,7 +124,7 @@ pub struct Numbers {
     pub relative_accuracy: f64,
 }
 
-/// One quantile: the value of rank `floor(q * (count - 1))`, counted from 0 in sorted order.
+/// One quantile: the value at rank `q * (count - 1)`, counted from 0 in sorted order, and interpolated between its neighbours.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct QuantileAnswer {
     /// The quantile that was asked for.
@@ -195,27 +212,6 @@ impl HourAnswer {
     }
 }
 
-impl SummaryAnswer {
-    /// The answer for a range in which `hours` hours have events, at least one.
-    pub fn new(
-        app: &AppId,
-        range: &Range<Hour>,
-        hours: u64,
-        rollup: &Rollup,
-        quantiles: &[Quantile],
-        sketch: &SketchConfig,
-    ) -> SummaryAnswer {
-        SummaryAnswer {
-            app_id: app.as_str().to_owned(),
-            from: range.start.to_string(),
-            to: range.end.to_string(),
-            hours,
-            numbers: Numbers::new(rollup, quantiles, sketch),
-            as_of: None,
-        }
-    }
-}
-
 impl Numbers {
     /// The numbers of a rollup with at least one event (asserted).
     pub fn new(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) -> Numbers {
@@ -291,7 +287,7 @@ mod tests {
             serde_json::to_string(&answer).unwrap(),
             r#"{"app_id":"checkout","hour":"2026-11-22T20:00:00Z","state":"amended","revision":7,"count":4,"late":1,"#
                 .to_owned()
-                + r#""average_ms":207.0,"min_ms":0.9,"max_ms":812.003,"median_ms":2.347,"sum_ms":828.0,"#
+                + r#""average_ms":207.0,"min_ms":0.9,"max_ms":812.003,"median_ms":7.5485,"sum_ms":828.0,"#
                 + r#""quantiles":[{"q":1.0,"value_ms":812.003,"low_ms":812.003,"high_ms":812.003}],"relative_accuracy":0.01}"#
         );
     }

@@ -11,6 +11,8 @@ pub enum Shape {
     Hours,
     Summary,
     Apps,
+    Top,
+    Series,
 }
 
 /// An answer as CSV.
@@ -26,7 +28,7 @@ type Object<'a> = BTreeMap<&'a str, &'a RawValue>;
 
 #[derive(Deserialize)]
 struct Page<'a> {
-    #[serde(borrow, alias = "apps")]
+    #[serde(borrow, alias = "apps", alias = "points")]
     hours: Vec<&'a RawValue>,
     next: Option<String>,
 }
@@ -39,6 +41,7 @@ struct Quantile<'a> {
 }
 
 const NUMBERS: [&str; 7] = ["count", "late", "average_ms", "min_ms", "max_ms", "median_ms", "sum_ms"];
+const MEASURES: [(&str, &str); 4] = [("below", "count"), ("below", "share"), ("apdex", "value"), ("slo", "spent")];
 const TIMES: [&str; 5] = ["hour", "from", "to", "first_hour", "last_hour"];
 
 impl Shape {
@@ -48,6 +51,8 @@ impl Shape {
             Shape::Hour | Shape::Hours => [&["hour", "state"][..], &NUMBERS].concat(),
             Shape::Summary => [&["from", "to", "hours"][..], &NUMBERS].concat(),
             Shape::Apps => vec!["app_id", "first_hour", "last_hour"],
+            Shape::Top => [&["app_id"][..], &NUMBERS].concat(),
+            Shape::Series => [&["from", "to"][..], &NUMBERS].concat(),
         }
     }
 }
@@ -56,7 +61,7 @@ impl Table {
     /// The table of a JSON answer of this shape.
     pub fn of(json: &[u8], shape: Shape) -> serde_json::Result<Table> {
         let Page { hours: rows, next } = match shape {
-            Shape::Hours | Shape::Apps => serde_json::from_slice(json)?,
+            Shape::Hours | Shape::Apps | Shape::Top | Shape::Series => serde_json::from_slice(json)?,
             Shape::Hour | Shape::Summary => Page { hours: vec![serde_json::from_slice(json)?], next: None },
         };
         let columns = shape.columns();
@@ -65,15 +70,27 @@ impl Table {
             let row: Object<'_> = serde_json::from_str(row.get())?;
             let quantiles: Vec<Quantile<'_>> =
                 serde_json::from_str(row.get("quantiles").map_or("[]", |all| all.get()))?;
+            let measures = measures(&row)?;
             if lines.is_empty() {
                 header.extend(quantiles.iter().map(|quantile| format!(",q{}", quantile.q)));
+                header.extend(measures.iter().map(|(column, _)| format!(",{column}")));
             }
             let mut cells = columns.iter().map(|name| cell(name, row[name])).collect::<Result<Vec<_>, _>>()?;
             cells.extend(quantiles.iter().map(|quantile| quantile.value_ms.get().to_owned()));
+            cells.extend(measures.into_iter().map(|(_, number)| number.to_owned()));
             lines.extend([&cells.join(","), "\r\n"]);
         }
         Ok(Table { text: header + "\r\n" + &lines, next })
     }
+}
+
+/// The columns and numbers of what was asked besides quantiles.
+fn measures<'a>(row: &Object<'a>) -> serde_json::Result<Vec<(String, &'a str)>> {
+    let asked = MEASURES.into_iter().filter_map(|(name, field)| Some((name, field, *row.get(name)?)));
+    let number = |(name, field, all): (&str, &str, &'a RawValue)| {
+        Ok((format!("{name}_{field}"), serde_json::from_str::<Object<'a>>(all.get())?[field].get()))
+    };
+    asked.map(number).collect()
 }
 
 fn cell(column: &str, value: &RawValue) -> serde_json::Result<String> {

@@ -2,6 +2,7 @@
 
 use super::answer::AsOf;
 use super::reads::ReadError;
+use crate::http::Problem;
 
 /// Why a question has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +18,12 @@ pub enum Error {
     /// The range has more hours with events than one summary may cover.
     #[error("the range holds more than {0} hours with events")]
     TooManyHours(u64),
+    /// A period of a scan begins or ends within an hour that has no quarters.
+    #[error("an hour of the range has no quarters")]
+    Undivided,
+    /// A parameter does not fit the windows that the question is answered in.
+    #[error("{}", .0.detail)]
+    Refused(Box<Problem>),
     /// Temporary: the same question may be answered later.
     #[error("{0}")]
     Unavailable(String),
@@ -34,5 +41,11 @@ impl From<ReadError> for Error {
             }
             other => Error::Unavailable(other.to_string()),
         }
+    }
+}
+
+impl From<Problem> for Error {
+    fn from(problem: Problem) -> Error {
+        Error::Refused(Box::new(problem))
     }
 }

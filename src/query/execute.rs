@@ -7,7 +7,7 @@ use super::hours_writer::HoursWriter;
 use super::led_partitions::{HoursPage, Summary, merge_apps};
 use super::limits::{RangeLimit, UnreadLimit};
 use super::message::{ANSWER_HOURS_MAX, Answer, HoursQuestion, Question, Request, decode_answer};
-use super::partitions::Partitions;
+use super::partitions::{Conditions, Partitions};
 use super::reads::{AppsPage, Progress, ReadError, StoredReads};
 use super::request::Consistency;
 use super::rollup_cache::RollupCache;
@@ -45,6 +45,7 @@ pub struct Query {
 struct Inner {
     partitions: Arc<dyn Partitions>,
     stored: Arc<dyn StoredReads>,
+    conditions: Arc<dyn Conditions>,
     settings: Settings,
     rollup_cache: RollupCache,
     answer_cache: AnswerCache,
@@ -79,6 +80,7 @@ impl Query {
     pub fn new(
         partitions: Arc<dyn Partitions>,
         stored: Arc<dyn StoredReads>,
+        conditions: Arc<dyn Conditions>,
         tasks: Tasks,
         settings: Settings,
         metrics: QueryMetrics,
@@ -87,6 +89,7 @@ impl Query {
         let inner = Inner {
             partitions,
             stored,
+            conditions,
             rollup_cache: RollupCache::new(settings.cache_bytes_max - answers_bytes_max, metrics.clone()),
             answer_cache: AnswerCache::new(answers_bytes_max),
             shared_hours: SharedReads::default(),
@@ -101,6 +104,22 @@ impl Query {
 
     pub(super) fn settings(&self) -> &Settings {
         &self.inner.settings
+    }
+
+    pub(super) fn stored(&self) -> &dyn StoredReads {
+        &*self.inner.stored
+    }
+
+    pub(super) fn conditions(&self) -> &dyn Conditions {
+        &*self.inner.conditions
+    }
+
+    pub(super) fn range_limit(&self) -> &RangeLimit {
+        &self.inner.range_limit
+    }
+
+    pub(super) fn all_partitions(&self) -> Vec<PartitionId> {
+        self.inner.partitions.all()
     }
 
     pub(super) fn answer_cache(&self) -> &AnswerCache {
@@ -181,26 +200,20 @@ impl Query {
         }
     }
 
-    /// All hours of a range, merged into one rollup.
-    pub(super) async fn summary(
+    /// All hours of a range merged into one rollup, and whether the app has events in any hour.
+    pub(super) async fn summary_of_hours(
         &self,
         app: &AppId,
         range: Range<Hour>,
         consistency: &Consistency,
-    ) -> Result<(Summary, Option<AsOf>), Error> {
+    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
         let source = self.source(app, consistency).await?;
         let _permit = self.inner.range_limit.acquire(consistency, source.deadline).await?;
-        let (summary, is_known, as_of) = match source.is_local {
-            true => self.read_local_summary(source.partition, app, range).await?,
-            false => {
-                let (summary, is_known) = self.ask_summary(&source, app, range).await?;
-                (summary, is_known, None)
-            }
-        };
-        match summary.hours {
-            0 => Err(Error::NoEvents { is_known, as_of }),
-            _ => Ok((summary, as_of)),
+        if source.is_local {
+            return self.read_local_summary(source.partition, app, range).await;
         }
+        let (summary, is_known) = self.ask_summary(&source, app, range).await?;
+        Ok((summary, is_known, None))
     }
 
     /// The apps of all partitions, in the order of their names. A local answer has those of the partitions that this node has
@@ -284,7 +297,7 @@ impl Query {
     }
 
     /// Waits until this node's stored rows include `offset`.
-    async fn wait_consumed(&self, partition: PartitionId, offset: Option<Offset>) -> Result<(), Error> {
+    pub(super) async fn wait_consumed(&self, partition: PartitionId, offset: Option<Offset>) -> Result<(), Error> {
         let Some(offset) = offset else { return Ok(()) };
         let deadline = Instant::now() + self.inner.settings.after_timeout;
         if self.inner.stored.wait_consumed(partition, offset, deadline).await? {
@@ -392,7 +405,12 @@ impl Query {
 
     /// Asks the partition's leader, again and again until it answers or the deadline comes: the leader may change, and a new one has
     /// to start its aggregator first.
-    async fn ask_leader(&self, partition: PartitionId, question: Question, deadline: Instant) -> Result<Answer, Error> {
+    pub(super) async fn ask_leader(
+        &self,
+        partition: PartitionId,
+        question: Question,
+        deadline: Instant,
+    ) -> Result<Answer, Error> {
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
@@ -419,12 +437,13 @@ impl Query {
     }
 }
 
-fn mismatch(answer: &Answer) -> Error {
+pub(super) fn mismatch(answer: &Answer) -> Error {
     let kind = match answer {
         Answer::Hours { .. } => "hours",
         Answer::Summary { .. } | Answer::TooManyHours => "a summary",
         Answer::Apps(_) => "apps",
         Answer::Progress(_) => "progress",
+        Answer::Scan(_) => "a scan",
     };
     Error::Failed(format!("the leader answered another question, with {kind}"))
 }

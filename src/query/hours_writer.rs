@@ -4,6 +4,7 @@ use super::answer::HourAnswer;
 use super::answer_cache::{SerializedAnswer, write_json};
 use super::request::hour_cursor;
 use super::state::HourRow;
+use super::time_range::Cut;
 use crate::domain::{AppId, Hour, Quantile, SketchConfig};
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -11,6 +12,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 pub struct HoursWriter {
     app: AppId,
     quantiles: Vec<Quantile>,
+    cut: Option<Cut>,
     sketch: SketchConfig,
     body: Vec<u8>,
     /// Has hashed the first `hashed_bytes` of `body`.
@@ -20,9 +22,9 @@ pub struct HoursWriter {
 
 impl HoursWriter {
     /// Begins a page.
-    pub fn new(app: &AppId, quantiles: Vec<Quantile>, sketch: &SketchConfig) -> HoursWriter {
+    pub fn new(app: &AppId, quantiles: Vec<Quantile>, cut: Option<Cut>, sketch: &SketchConfig) -> HoursWriter {
         let (app, sketch, hasher) = (app.clone(), sketch.clone(), Xxh3Default::new());
-        let mut page = HoursWriter { app, quantiles, sketch, body: Vec::new(), hasher, hashed_bytes: 0 };
+        let mut page = HoursWriter { app, quantiles, cut, sketch, body: Vec::new(), hasher, hashed_bytes: 0 };
         page.body.extend_from_slice(br#"{"app_id":"#);
         write_json(&mut page.body, page.app.as_str());
         page.body.extend_from_slice(br#","hours":["#);
@@ -44,6 +46,10 @@ impl HoursWriter {
     pub fn finish(mut self, next: Option<Hour>) -> SerializedAnswer {
         self.body.extend_from_slice(br#"],"next":"#);
         write_json(&mut self.body, &next.map(hour_cursor));
+        if let Some(cut) = &self.cut {
+            self.body.extend_from_slice(br#","cut":"#);
+            write_json(&mut self.body, cut);
+        }
         self.body.push(b'}');
         self.hash();
         SerializedAnswer::new(self.body, self.hasher.digest128())
@@ -73,14 +79,14 @@ mod tests {
         rollup.record(ResponseTime(1_500_000), false, &sketch);
         for (count, next) in [(0, None), (1, None), (3, Some(Hour(498_719)))] {
             let hours: Vec<Hour> = (498_716..).take(count).map(Hour).collect();
-            let mut page = HoursWriter::new(&app, quantiles.clone(), &sketch);
+            let mut page = HoursWriter::new(&app, quantiles.clone(), None, &sketch);
             for hour in &hours {
                 let stored = Arc::new(StoredRollup { revision: 1, rollup: rollup.clone() });
                 page.add(&HourRow { hour: *hour, version, stored });
             }
             let hours = hours.iter().map(|hour| HourAnswer::new(&app, *hour, version, &rollup, &quantiles, &sketch));
             let (app_id, hours, next_text) = (app.to_string(), hours.collect(), next.map(hour_cursor));
-            let whole = HoursAnswer { app_id, hours, next: next_text, as_of: None };
+            let whole = HoursAnswer { app_id, hours, next: next_text, cut: None, as_of: None };
             assert_eq!(page.finish(next), SerializedAnswer::of(&whole));
         }
     }

@@ -1,20 +1,25 @@
-//! The routes below `/v1/apps`, `/v1/hours` and `/v1/summary`.
+//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top` and `/v1/series`.
 //!
 //! Every answer has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while the answer is still the same. The
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
 mod respond;
+mod series;
 mod shortcut;
+mod top;
 
 use super::answer::{AppAnswer, AppsAnswer, HourAnswer, HoursAnswer, NotFound, SummaryAnswer};
 use super::answer_cache::SerializedAnswer;
 use super::csv::Shape;
+use super::error::Error;
 use super::execute::Query;
 use super::hours_writer::HoursWriter;
+use super::measures::{Measures, MeasuresText};
 use super::request::{self, AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
+use super::time_range::{RangeText, TimeRange, Times};
 use crate::access::Caller;
-use crate::domain::AppId;
+use crate::domain::{AppId, Window};
 use crate::format::{AppSelection, HourSelection, Token};
 use crate::http::{Endpoints, Problem, description, read_parameters};
 use axum::Router;
@@ -42,6 +47,8 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/hours", get(hours))
         .route("/v1/hours/{hour}", get(hour))
         .route("/v1/summary", get(summary))
+        .route("/v1/top", get(top::top))
+        .route("/v1/series", get(series::series))
         .with_state(query.clone());
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
@@ -130,7 +137,7 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(apps, hours, hour, summary),
+    paths(apps, hours, hour, summary, top::top, series::series),
     components(schemas(HourAnswer, HoursAnswer, SummaryAnswer, AppsAnswer, request::ConsistencyName)),
     tags((name = "query", description = "Rollups of apps and hours"))
 )]
@@ -206,7 +213,14 @@ async fn hours(
     let response = async {
         let parameters: RangeParameters = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let mut range = request::parse_range(parameters.from.as_deref(), parameters.to.as_deref())?;
+        let (from, to, last, tz) = (
+            parameters.from.as_deref(),
+            parameters.to.as_deref(),
+            parameters.last.as_deref(),
+            parameters.tz.as_deref(),
+        );
+        let asked = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let mut range = asked.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
         }
@@ -215,11 +229,11 @@ async fn hours(
         let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let writer = HoursWriter::new(&app, quantiles, &query.settings().sketch);
+        let writer = HoursWriter::new(&app, quantiles, asked.cut(Window::Hour), &query.settings().sketch);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
-            Err(error) => Ok(refusal_of_app(error, &app)),
+            Err(error) => Ok(refusal_of_app(error, &app, None)),
         }
     };
     exchange.finish(response.await)
@@ -248,17 +262,35 @@ async fn summary(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let parameters: SummaryParameters = read_parameters(&uri)?;
-        let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let range = request::parse_range(parameters.from.as_deref(), parameters.to.as_deref())?;
-        let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
-        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let (summary, as_of) = match query.summary(&app, range.clone(), &consistency).await {
-            Ok(found) => found,
-            Err(error) => return Ok(refusal_of_app(error, &app)),
+        let given: SummaryParameters = read_parameters(&uri)?;
+        let app = app(&caller, app_path(path)?, given.app_id)?;
+        let (from, to, last, tz) =
+            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
+        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let (before, range) = range.with_earlier(given.compare.as_deref())?;
+        let (q, below, apdex, slo) =
+            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
+        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let ask = async |window| {
+            let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;
+            if summary.hours == 0 {
+                return Ok(Err(refusal_of_app(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
+            }
+            let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
+            if let Some(period) = compared.clone() {
+                let (earlier, ..) = query.summary(&app, period, &consistency).await?;
+                change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup));
+            }
+            let Times { from, to } = Times::from(&range.period(window));
+            let (app_id, hours, measured) = (app.to_string(), summary.hours, measures.of(&summary.rollup));
+            let (compared, cut) = (compared.as_ref().map(Times::from), range.cut(window));
+            Ok(Ok((SummaryAnswer { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
         };
-        let sketch = &query.settings().sketch;
-        let answer = SummaryAnswer::new(&app, &range, summary.hours, &summary.rollup, &quantiles, sketch);
+        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {
+            Ok(found) => found,
+            Err(no_events) => return Ok(no_events),
+        };
         exchange.respond(SerializedAnswer::of(&answer), Shape::Summary, as_of.as_ref()).await
     };
     exchange.finish(response.await)

@@ -5,7 +5,9 @@
 use super::reads::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 use super::state::{HourRow, Version};
 use crate::domain::{AppId, Hour, Rollup, SketchConfig};
-use crate::format::{AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, StoredAt, StoredRollup};
+use crate::format::{
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, Scanned, StoredAt, StoredRollup,
+};
 use cluster::PartitionId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,7 +38,7 @@ impl Summary {
     /// Merges a rollup. `new_hours`: how many hours of it are not in the summary yet.
     pub fn add(&mut self, new_hours: u64, rollup: &Rollup, sketch: &SketchConfig) {
         self.hours += new_hours;
-        self.rollup.merge(rollup, sketch);
+        self.rollup.merge_whole(rollup, sketch);
     }
 }
 
@@ -157,6 +159,19 @@ impl LedPartitions {
         let open_apps = open.tables.into_iter().flat_map(|table| table.apps);
         let page = merge_apps(stored.apps.into_iter().chain(open_apps), selection.apps_max);
         Ok(AppsPage { has_more: page.has_more || stored.has_more, ..page })
+    }
+
+    /// A page of a scan.
+    pub async fn scan(
+        &self,
+        partition: PartitionId,
+        selection: &ScanSelection,
+        deadline: Instant,
+    ) -> Result<Scanned, ReadError> {
+        let (open_selection, read) =
+            (OpenSelection::Scan(selection.clone()), || self.stored.scan(partition, selection));
+        let (stored, open) = self.completed(partition, open_selection, deadline, read, |stored| stored.at).await?;
+        Ok(open.tables.into_iter().fold(stored.scanned, |all, table| all.merge(table.scanned, &self.sketch)))
     }
 
     /// Reads open windows and then stored rows, again and again until no checkpoint was applied in between. Returns only the open

@@ -80,11 +80,9 @@ proptest! {
             if is_stored_meanwhile && consistency == Consistency::Linearizable {
                 fake.checkpoint_between();
             }
-            let answer = runtime.block_on(query.summary(&name, Hour(0)..Hour(40), &consistency));
-            match answer {
-                Ok((summary, _)) => prop_assert_eq!((summary.hours, summary.rollup), (hours, rollup)),
-                Err(_) => prop_assert_eq!(hours, 0),
-            }
+            let answer = runtime.block_on(query.summary_of_hours(&name, Hour(0)..Hour(40), &consistency));
+            let (summary, ..) = answer.unwrap();
+            prop_assert_eq!((summary.hours, summary.rollup), (hours, rollup));
         }
     }
 }

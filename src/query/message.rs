@@ -8,10 +8,11 @@
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
+use super::gathered::{Gathered, Keep};
 use super::reads::{AppsPage, Progress, ReadError};
 use super::state::Version;
-use crate::domain::{AppId, Hour};
-use crate::format::{AppSelection, HourSelection};
+use crate::domain::{AppId, Hour, Rollup};
+use crate::format::{self, AppRollups, AppSelection, HourSelection, ScanSelection, StoredRollup};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,8 @@ pub enum Question {
     Apps(AppSelection),
     /// How far the partition's events are aggregated.
     Progress,
+    /// A page of a scan, from feature level 3 on.
+    Scan(ScanSelection, Keep),
 }
 
 /// Asks for hours of an app.
@@ -93,6 +96,57 @@ pub enum Answer {
     Apps(AppsPage),
     /// To [`Question::Progress`].
     Progress(Progress),
+    /// To [`Question::Scan`].
+    Scan(ScanAnswer),
+}
+
+/// A page of a scan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ScanAnswer {
+    /// What was wanted of it.
+    pub kept: Kept,
+    /// The next page begins after this name; `None` if there is none.
+    pub through: Option<AppId>,
+    /// See [`Scanned::is_undivided`](crate::format::Scanned::is_undivided).
+    pub is_undivided: bool,
+}
+
+/// A [`Gathered`] with its rollups in the layout of stored rows.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Kept {
+    apps: Vec<(AppId, Vec<(usize, Bytes)>)>,
+    app_count: u64,
+    totals: Vec<(usize, Bytes)>,
+}
+
+impl Kept {
+    /// Encodes the totals, and apps until they have `bytes_max`. Returns the last of these too if others are left out.
+    pub fn encode(gathered: Gathered, bytes_max: usize) -> (Kept, Option<AppId>) {
+        let encode = |rollups: Vec<(usize, Rollup)>| -> Vec<_> {
+            rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
+        };
+        let mut kept = Kept { apps: Vec::new(), app_count: gathered.app_count, totals: encode(gathered.totals) };
+        let mut bytes = 0;
+        for AppRollups { app, rollups } in gathered.apps {
+            if bytes >= bytes_max {
+                let last = kept.apps.last().map(|(app, _)| app.clone());
+                return (Kept { app_count: kept.apps.len() as u64, ..kept }, last);
+            }
+            let rows = encode(rollups);
+            bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
+            kept.apps.push((app, rows));
+        }
+        (kept, None)
+    }
+
+    /// Decodes the rollups.
+    pub fn decode(self) -> Result<Gathered, format::Error> {
+        let decode = |rows: Vec<(usize, Bytes)>| -> Result<Vec<_>, format::Error> {
+            rows.into_iter().map(|(place, row)| Ok((place, StoredRollup::decode(&row)?.rollup))).collect()
+        };
+        let apps = self.apps.into_iter().map(|(app, rows)| decode(rows).map(|rollups| AppRollups { app, rollups }));
+        Ok(Gathered { apps: apps.collect::<Result<_, _>>()?, app_count: self.app_count, totals: decode(self.totals)? })
+    }
 }
 
 /// An hour in an answer.
@@ -151,7 +205,9 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 mod tests {
     use super::super::state::HourState;
     use super::*;
-    use crate::format::{AppHours, golden};
+    use crate::domain::{Figure, Quarter};
+    use crate::format::{AppFilter, AppHours, Periods, golden};
+    use crate::query::gathered::Ranking;
     use cluster::Offset;
     use proptest::prelude::*;
 
@@ -166,11 +222,16 @@ mod tests {
         let selection = HourSelection { app: app(), hours: Hour(498_740)..Hour(498_764), hours_max: 24 };
         let hours = HoursQuestion { selection, cached };
         let apps = AppSelection { prefix: "ch".to_owned(), after: Some("checkin".to_owned()), apps_max: 100 };
+        let periods = Periods(vec![Quarter(4)..Quarter(8), Quarter(100)..Quarter(103)]);
+        let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
+        let figure = Some(Figure::Apdex(300_000_000));
+        let ranking = Ranking { period: 1, figure, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
         vec![
             ("read-hours-v1", Question::Hours(hours)),
             ("read-summary-v1", Question::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
             ("read-apps-v1", Question::Apps(apps)),
             ("read-progress-v1", Question::Progress),
+            ("read-scan-v1", Question::Scan(scan, Keep::Best(ranking))),
         ]
         .into_iter()
         .map(|(name, question)| (name, Request { timeout_ms: 9_999, question }))
@@ -181,12 +242,15 @@ mod tests {
         let row = |hour, row| AnswerRow { hour: Hour(hour), version: VERSION_OF_ROW, row };
         let rows = vec![row(498_740, None), row(498_741, Some(Bytes::from_static(b"row")))];
         let apps = vec![AppHours { app: app(), first: Hour(3), last: Hour(498_740) }];
+        let periods = vec![(1, Bytes::from_static(b"row"))];
+        let kept = Kept { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
         vec![
             ("answer-hours-v1", Ok(Answer::Hours { is_known: true, rows, has_more: true })),
             ("answer-summary-v1", Ok(Answer::Summary { is_known: true, hours: 9, row: Bytes::from_static(b"row") })),
             ("answer-too-many-hours-v1", Ok(Answer::TooManyHours)),
             ("answer-apps-v1", Ok(Answer::Apps(AppsPage { apps, has_more: false }))),
             ("answer-progress-v1", Ok(Answer::Progress(Progress { consumed: Some(Offset(7)), lag_events: 12 }))),
+            ("answer-scan-v1", Ok(Answer::Scan(ScanAnswer { kept, through: Some(app()), is_undivided: false }))),
             ("answer-not-leader-v1", Err(ReadError::NotLeader)),
             ("answer-unavailable-v1", Err(ReadError::Unavailable("no majority".to_owned()))),
         ]

@@ -15,8 +15,10 @@
 //! Three things make frequent questions cheap, and none of them ever gives an old answer: `shared` lets concurrent questions for the same
 //! hour share a read, `rollup_cache` saves sending a rollup that has not changed, and `answer_cache` saves computing its answer.
 //!
-//! This module reaches the rest of the node through three traits: [`Partitions`] (the cluster), [`StoredReads`] (this node's stored rows)
-//! and [`LeaderReads`] (open windows).
+//! Questions over many apps are a `scan` of all partitions, of whose pages `gathered` keeps what is wanted.
+//!
+//! This module reaches the rest of the node through four traits: [`Partitions`] (the cluster), [`StoredReads`] (this node's stored rows),
+//! [`LeaderReads`] (open windows) and [`Conditions`] (clock and settings).
 
 mod answer;
 mod answer_cache;
@@ -24,16 +26,22 @@ mod app_lists;
 mod csv;
 mod error;
 mod execute;
+mod gathered;
 mod hours_writer;
 mod http;
 mod led_partitions;
 mod limits;
+mod measures;
 mod message;
 mod milliseconds;
+mod overview;
 mod partitions;
 mod reads;
 mod request;
 mod rollup_cache;
+mod scan;
+#[cfg(test)]
+mod scan_tests;
 mod serve;
 mod settings;
 mod shared;
@@ -42,12 +50,13 @@ mod state;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod time_range;
 
 pub use execute::Query;
 pub use http::endpoints;
 pub use led_partitions::LedPartitions;
 pub use message::VERSION as MESSAGE_VERSION;
-pub use partitions::{AskError, Partitions};
+pub use partitions::{AskError, Conditions, Partitions};
 pub use reads::{LeaderReads, Progress, ReadError, StoredReads};
 pub use serve::answer_while_starting;
 pub use settings::Settings;

@@ -1,5 +1,6 @@
 //! What questions need to know of the cluster.
 
+use crate::domain::{EventTime, Window};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::PartitionId;
@@ -16,6 +17,18 @@ pub trait Partitions: Send + Sync + 'static {
 
     /// Sends a request to the node that leads `partition`, which answers with [`super::LedPartitions::serve`].
     async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError>;
+}
+
+/// What changes while a node runs. `src/node` implements it with its clock and the cluster's metadata.
+pub trait Conditions: Send + Sync + 'static {
+    /// This node's clock.
+    fn now(&self) -> EventTime;
+
+    /// The window that events are counted in now.
+    fn window(&self) -> Window;
+
+    /// Whether all nodes understand a scan.
+    fn can_scan(&self) -> bool;
 }
 
 /// No leader has answered. Asking again is always safe.

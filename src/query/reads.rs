@@ -8,7 +8,8 @@
 //! ```
 
 use crate::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, StoredApps, StoredHours, StoredSummary,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours,
+    StoredScan, StoredSummary,
 };
 use async_trait::async_trait;
 use cluster::{Offset, PartitionId};
@@ -28,6 +29,9 @@ pub trait StoredReads: Send + Sync + 'static {
 
     /// The selected apps in the order of their names, all of the same `consumed`.
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;
+
+    /// A page of a scan, all of the same `consumed`.
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError>;
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)

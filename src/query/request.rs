@@ -4,7 +4,6 @@ use crate::domain::{AppId, EventTime, Hour, Quantile};
 use crate::format::Token;
 use crate::http::Problem;
 use serde::Deserialize;
-use std::ops::Range;
 use utoipa::IntoParams;
 
 /// Quantiles that one question may ask for.
@@ -58,12 +57,19 @@ pub struct RangeParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD` or `YYYY-MM-DDThh`, UTC. Default: all.
+    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: all.
     #[param(example = "2026-11-22")]
     pub from: Option<String>,
     /// Hours that begin before this moment. Default: all.
     #[param(example = "2026-11-23T00")]
     pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
     /// Hours of a page; as CSV 10000 by default.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
     pub limit: Option<String>,
@@ -87,12 +93,30 @@ pub struct SummaryParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD` or `YYYY-MM-DDThh`, UTC. Default: all.
+    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: all.
     #[param(example = "2026-11-22")]
     pub from: Option<String>,
     /// Hours that begin before this moment. Default: all.
     #[param(example = "2026-11-23T00")]
     pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// Count the events that took less than so many ms.
+    #[param(example = "300")]
+    pub below: Option<String>,
+    /// Give the Apdex for a target of so many ms.
+    #[param(example = "300")]
+    pub apdex: Option<String>,
+    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    pub slo: Option<String>,
+    /// Compare with the same range an `hour`, a `day` or a `week` before.
+    #[param(pattern = "^(hour|day|week)$")]
+    pub compare: Option<String>,
     /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
@@ -172,31 +196,20 @@ pub fn parse_prefix(text: Option<String>) -> Result<String, Problem> {
     }
 }
 
+/// Reads `contains`. Without it the part is empty, which all app ids have.
+pub fn parse_part(text: Option<String>) -> Result<String, Problem> {
+    let part = text.unwrap_or_default();
+    match AppId::check(&part) {
+        Err(error) if !part.is_empty() => Err(Problem::bad_parameter("contains", error)),
+        _ => Ok(part),
+    }
+}
+
 /// Reads an hour: `2026-11-22T20`, or as answers have it, `2026-11-22T20:00:00Z`.
 pub fn parse_hour(text: &str) -> Result<Hour, Problem> {
     let border = Hour::parse_border(text).filter(|time| time.hour().start() == *time && text.contains(['T', 't']));
     let hour = border.filter(|time| *time < EventTime::end()).map(EventTime::hour);
     hour.ok_or_else(|| Problem::bad_parameter("hour", format!("{text:?} is not an hour such as 2026-11-22T20 (UTC)")))
-}
-
-/// Reads `from` and `to`: the hours that begin in `[from, to)`.
-pub fn parse_range(from: Option<&str>, to: Option<&str>) -> Result<Range<Hour>, Problem> {
-    let start = parse_border("from", from)?.unwrap_or_default();
-    let end = parse_border("to", to)?.unwrap_or_else(EventTime::end);
-    if end < start {
-        return Err(Problem::bad_parameter("to", "lies before from"));
-    }
-    Ok(Hour::between(start.min(EventTime::end()), end.min(EventTime::end())))
-}
-
-fn parse_border(name: &'static str, text: Option<&str>) -> Result<Option<EventTime>, Problem> {
-    let Some(text) = text else { return Ok(None) };
-    let time = Hour::parse_border(text);
-    let refusal = || {
-        let forms = "2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z, from 1970 on";
-        Problem::bad_parameter(name, format!("{text:?} is not a time such as {forms}"))
-    };
-    time.map(Some).ok_or_else(refusal)
 }
 
 /// Reads `q`.
@@ -274,27 +287,6 @@ mod tests {
     }
 
     #[test]
-    fn a_range_holds_the_hours_that_begin_in_it() {
-        let hour = |text| Hour::parse(text).unwrap();
-        let day = parse_range(Some("2026-11-22"), Some("2026-11-23")).unwrap();
-        assert_eq!(day, hour("2026-11-22T00")..hour("2026-11-23T00"));
-        let part = parse_range(Some("2026-11-22T20:30:00+01:00"), Some("2026-11-22T22:00:00.001Z")).unwrap();
-        assert_eq!(part, hour("2026-11-22T20")..hour("2026-11-22T23"));
-        assert_eq!(parse_range(None, None).unwrap(), Hour(0)..EventTime::end().hour());
-        assert_eq!(parse_range(None, Some("9999-12-31T23:59:59Z")).unwrap(), parse_range(None, None).unwrap());
-        assert!(parse_range(Some("2026-11-22"), Some("2026-11-22")).unwrap().is_empty());
-        assert!(parse_range(Some("2262-01-01"), None).unwrap().is_empty());
-    }
-
-    #[test]
-    fn a_bad_border_is_refused() {
-        assert_eq!(refused(parse_range(Some("yesterday"), None)), "from");
-        assert_eq!(refused(parse_range(None, Some("2026-13-01"))), "to");
-        assert_eq!(refused(parse_range(Some("2026-11-23"), Some("2026-11-22"))), "to");
-        assert_eq!(refused(parse_range(Some("1969-12-31T00:00:00Z"), None)), "from");
-    }
-
-    #[test]
     fn quantiles_are_bounded_in_value_and_number() {
         let values = |text| parse_quantiles(text).unwrap().into_iter().map(Quantile::value).collect::<Vec<_>>();
         assert_eq!(values(None), QUANTILES_DEFAULT);
@@ -342,7 +334,7 @@ mod tests {
 
         #[test]
         fn any_text_is_read_or_refused(text: String) {
-            let _ = (parse_hour(&text), parse_range(Some(&text), Some(&text)), parse_quantiles(Some(&text)));
+            let _ = (parse_hour(&text), parse_quantiles(Some(&text)));
             let _ = (parse_hour_cursor(&text), parse_app_cursor(&text), Consistency::parse(Some(&text), Some(&text)));
         }
     }

@@ -1,8 +1,10 @@
 //! Answers the questions of other nodes at a partition's leader.
 
+use super::gathered::{Gathered, Keep};
 use super::led_partitions::{LedPartitions, Summary};
 use super::message::{
-    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, Answer, AnswerRow, HoursQuestion, Question, Request, encode_answer,
+    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, Answer, AnswerRow, HoursQuestion, Kept, Question, Request, ScanAnswer,
+    encode_answer,
 };
 use super::reads::ReadError;
 use super::state::{HourRow, Version};
@@ -45,6 +47,14 @@ impl LedPartitions {
             }
             Question::Apps(selection) => self.apps(partition, &selection, deadline).await.map(Answer::Apps),
             Question::Progress => self.progress(partition).map(Answer::Progress).ok_or(ReadError::NoReplica),
+            Question::Scan(selection, keep) => {
+                let scanned = self.scan(partition, &selection, deadline).await?;
+                let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
+                // Only apps in the order of their names can be left for the next page. A ranking has few.
+                let bytes_max = if keep == Keep::Apps { ANSWER_BYTES_MAX } else { usize::MAX };
+                let (kept, last) = Kept::encode(Gathered::of(scanned, &keep, self.sketch()), bytes_max);
+                Ok(Answer::Scan(ScanAnswer { kept, through: last.or(through), is_undivided }))
+            }
         }
     }
 

@@ -2,11 +2,11 @@
 
 use super::led_partitions::{LedPartitions, merge_apps};
 use super::reads::*;
-use super::{AskError, Partitions, Query, Settings};
-use crate::domain::{AppId, Hour, ResponseTime, Rollup, SketchConfig, slot_of};
+use super::{AskError, Conditions, Partitions, Query, Settings};
+use crate::domain::{AppId, EventTime, Hour, Quarter, ResponseTime, Rollup, SketchConfig, Window, slot_of};
 use crate::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt, StoredHours,
-    StoredRollup, StoredSummary,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, ScanSelection, Scanned, StoredApps,
+    StoredAt, StoredHours, StoredRollup, StoredScan, StoredSummary,
 };
 use crate::http::{Routes, assemble};
 use crate::metrics::Metrics;
@@ -61,6 +61,9 @@ pub struct Fake {
     partitions: u16,
     /// How many stored rows one read returns at most, even if it is asked for more.
     pub stored_rows_max: usize,
+    pub now: EventTime,
+    pub window: Window,
+    pub can_scan: bool,
     pub tasks: Tasks,
     pub metrics: Metrics,
     pub settings: Settings,
@@ -90,6 +93,9 @@ impl Fake {
             consumed: Arc::new(watch::channel(None).0),
             partitions,
             stored_rows_max: usize::MAX,
+            now: EventTime(0),
+            window: Window::Hour,
+            can_scan: true,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
             settings: Settings { lateness: LATENESS, ..Settings::default() },
@@ -99,7 +105,7 @@ impl Fake {
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
         let (tasks, metrics) = (self.tasks.clone(), self.metrics.query.clone());
-        Query::new(Arc::new(self.clone()), Arc::new(self.clone()), tasks, settings, metrics)
+        Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), tasks, settings, metrics)
     }
 
     pub fn router(&self) -> Routes {
@@ -117,6 +123,13 @@ impl Fake {
         let mut state = self.state();
         let rollup = state.open.entry((app(name), Hour(hour))).or_default();
         rollup.record(ResponseTime(ns), is_late, &self.settings.sketch);
+    }
+
+    /// Records an event with its quarter in the open windows.
+    pub fn record_in(&self, name: &str, quarter: Quarter, ns: u64) {
+        let mut state = self.state();
+        let rollup = state.open.entry((app(name), quarter.hour())).or_default();
+        rollup.record_in(Some(quarter.place()), [ResponseTime(ns)].into_iter(), 0, &self.settings.sketch);
     }
 
     /// Begins a checkpoint of the open windows.
@@ -182,6 +195,28 @@ impl Fake {
         StoredAt { consumed: *self.consumed.borrow(), watermark_ms, age: Duration::from_millis(250), revision_floor: 0 }
     }
 
+    /// A page of at most `apps_max` apps.
+    fn scan_of<'a>(
+        &self,
+        rows: impl Iterator<Item = (&'a (AppId, Hour), &'a Rollup)>,
+        partition: PartitionId,
+        selection: &ScanSelection,
+        apps_max: usize,
+    ) -> Scanned {
+        let mut scanned = Scanned::default();
+        for ((app, hour), rollup) in rows {
+            if !self.is_of(partition, app) || !selection.apps.has(app.as_str()) || Some(app) <= selection.after.as_ref()
+            {
+                continue;
+            }
+            if let Some(last) = scanned.apps.get(apps_max - 1).filter(|last| last.app != *app) {
+                return Scanned { through: Some(last.app.clone()), ..scanned };
+            }
+            scanned.add(app, *hour, rollup, &selection.periods, &self.settings.sketch);
+        }
+        scanned
+    }
+
     fn apps_of<T>(&self, rows: &Rows<T>, partition: PartitionId, selection: &AppSelection) -> AppsPage {
         let is_selected = |app: &AppId| {
             self.is_of(partition, app)
@@ -235,7 +270,7 @@ impl StoredReads for Fake {
     async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
         let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
         let mut rollup = Rollup::default();
-        rows.iter().for_each(|(_, row)| rollup.merge(&row.rollup, &self.settings.sketch));
+        rows.iter().for_each(|(_, row)| rollup.merge_whole(&row.rollup, &self.settings.sketch));
         let hours = rows.into_iter().map(|(hour, _)| hour).collect();
         Ok(StoredSummary { at, hours, rollup, has_more, is_known })
     }
@@ -247,6 +282,16 @@ impl StoredReads for Fake {
         }
         let AppsPage { apps, has_more } = self.apps_of(&state.stored, partition, selection);
         Ok(StoredApps { at: self.at(state.watermark_ms), apps, has_more })
+    }
+
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+        if std::mem::take(&mut self.state().checkpoint_between) {
+            self.checkpoint();
+        }
+        let state = self.state();
+        let rows = state.stored.iter().map(|(key, row)| (key, &row.rollup));
+        let scanned = self.scan_of(rows, partition, selection, self.stored_rows_max);
+        state.has_replica.then(|| StoredScan { at: self.at(state.watermark_ms), scanned }).ok_or(ReadError::NoReplica)
     }
 
     async fn wait_consumed(&self, _: PartitionId, offset: Offset, deadline: Instant) -> Result<bool, ReadError> {
@@ -281,13 +326,31 @@ impl LeaderReads for Fake {
                 let deltas = rows.range((app.clone(), hours.start)..(app.clone(), hours.end));
                 let deltas = deltas.map(|((_, hour), delta)| (*hour, delta.clone())).collect();
                 let is_known = rows.keys().any(|(other, _)| other == app);
-                OpenTable { base, is_known, deltas, apps: Vec::new() }
+                OpenTable { base, is_known, deltas, ..OpenTable::default() }
+            }
+            OpenSelection::Scan(selection) => {
+                let scanned = self.scan_of(rows.iter(), partition, selection, self.stored_rows_max.saturating_add(1));
+                OpenTable { base, scanned, ..OpenTable::default() }
             }
             OpenSelection::Apps(selection) => {
                 OpenTable { base, apps: self.apps_of(rows, partition, selection).apps, ..OpenTable::default() }
             }
         });
         Ok(OpenWindows { tables: tables.collect(), watermark_ms: state.open_watermark_ms })
+    }
+}
+
+impl Conditions for Fake {
+    fn now(&self) -> EventTime {
+        self.now
+    }
+
+    fn window(&self) -> Window {
+        self.window
+    }
+
+    fn can_scan(&self) -> bool {
+        self.can_scan
     }
 }
 

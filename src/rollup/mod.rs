@@ -47,6 +47,7 @@ mod recent_row;
 mod redo;
 mod remains;
 pub mod rows;
+mod scan;
 mod sequence_windows;
 mod sled_copy;
 mod sled_opening;

@@ -30,7 +30,7 @@ const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 /// Reads of one partition's stored rollups. Cheap to clone.
 #[derive(Clone)]
 pub struct Reader {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
 }
 
 impl PartitionState {
@@ -77,7 +77,7 @@ impl Reader {
     pub fn summary(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredSummary, Error> {
         let add = |(hours, rollup): &mut (Vec<Hour>, Rollup), hour, row: Arc<StoredRollup>| {
             hours.push(hour);
-            rollup.merge(&row.rollup, &self.shared.sketch);
+            rollup.merge_whole(&row.rollup, &self.shared.sketch);
         };
         let Folded { at, content: (hours, rollup), has_more, is_known } = self.fold(app, hours, limit, add)?;
         Ok(StoredSummary { at, hours, rollup, has_more, is_known })
@@ -181,7 +181,7 @@ impl Reader {
     }
 
     /// Reads memory (`memory`) and then the store (`rows`), so that both are as of one `consumed`.
-    fn consistently<M, T>(
+    pub(super) fn consistently<M, T>(
         &self,
         memory: impl Fn(&Recent) -> M,
         rows: impl Fn(Generation, M) -> Result<T, Error>,

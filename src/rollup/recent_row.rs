@@ -63,12 +63,19 @@ pub fn rollup_hash(suffix: &[u8], stored: &StoredRollup) -> u64 {
 }
 
 fn hash(suffix: &[u8], StoredRollup { revision, rollup }: &StoredRollup, values_hash: u64) -> u64 {
+    let whole = numbers_hash(*revision, rollup, values_hash);
+    // Each quarter takes the hash so far for its revision, so their order matters.
+    let with = |hash, quarter: &Rollup| numbers_hash(hash, quarter, self::values_hash(quarter.values()));
+    xxh3_64_with_seed(suffix, rollup.quarters().into_iter().flatten().fold(whole, with))
+}
+
+fn numbers_hash(revision: u64, rollup: &Rollup, values_hash: u64) -> u64 {
     let is_sketch = matches!(rollup.values(), Values::Sketch(_));
     let mut numbers = [[0; 8]; 8];
     numbers[..2].as_flattened_mut().copy_from_slice(&rollup.sum_ns().to_le_bytes());
-    let rest = [*revision, rollup.late(), rollup.min().0, rollup.max().0, u64::from(is_sketch), values_hash];
+    let rest = [revision, rollup.late(), rollup.min().0, rollup.max().0, u64::from(is_sketch), values_hash];
     numbers[2..].iter_mut().zip(rest).for_each(|(bytes, number)| *bytes = number.to_le_bytes());
-    xxh3_64_with_seed(suffix, xxh3_64(numbers.as_flattened()))
+    xxh3_64(numbers.as_flattened())
 }
 
 /// Sum of the hashes of all values, each hashed as it is kept: as the value, or as its bin.

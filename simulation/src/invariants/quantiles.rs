@@ -1,4 +1,4 @@
-//! A quantile is within the stated relative accuracy of the value of its rank.
+//! A quantile is within the stated relative accuracy of the value at its rank, interpolated between the neighbours.
 //!
 //! Source: docs/guarantees.md, "Numbers"; Masson, Rim and Lee, "DDSketch", VLDB 2019, section 2.
 
@@ -8,8 +8,9 @@ use crate::answer::{Hour, ms};
 /// Checks all quantiles of an answer against the values, which are sorted.
 pub fn quantiles_bounded(place: &str, answer: &Hour, sorted: &[u64]) -> Result<(), Violation> {
     for (q, value) in &answer.quantiles {
-        let rank = (q * (sorted.len() - 1) as f64) as usize;
-        let truth = ms(u128::from(sorted[rank]));
+        let rank = q * (sorted.len() - 1) as f64;
+        let [below, above] = [rank.floor(), rank.ceil()].map(|rank| ms(u128::from(sorted[rank as usize])));
+        let truth = below + rank.fract() * (above - below);
         if (value - truth).abs() > answer.relative_accuracy * truth * (1.0 + 1e-9) {
             let bound = answer.relative_accuracy;
             let detail = format!("{place}: quantile {q} is {value}, must be within {bound} of {truth}");

@@ -21,7 +21,11 @@ impl Need {
             |root: &str| path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         match (method, path) {
             (&Method::POST, EVENTS_PATH) => Need::ForItsApps(Right::Write),
-            (&Method::GET | &Method::HEAD, _) if ["/v1/apps", "/v1/hours", "/v1/summary"].into_iter().any(is_below) => {
+            (&Method::GET | &Method::HEAD, _)
+                if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/series", "/v1/export"]
+                    .into_iter()
+                    .any(is_below) =>
+            {
                 Need::ForItsApps(Right::Read)
             }
             (&Method::GET | &Method::HEAD, "/healthz") => Need::Nothing,

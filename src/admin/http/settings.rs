@@ -4,7 +4,7 @@ use super::commands::{self, DryRun, give, key};
 use crate::access::Audit;
 use crate::admin::eraser::Eraser;
 use crate::admin::erasures::{FOREVER, Settings, SettingsChange};
-use crate::domain::{AppId, Expiry, Retention, Selection, format_duration, parse_duration};
+use crate::domain::{AppId, Expiry, Retention, Selection, Window, format_duration, parse_duration};
 use crate::http::{Problem, flag, read_json};
 use axum::Json;
 use axum::body::Body;
@@ -16,12 +16,12 @@ use std::time::Duration;
 /// An old event may have to be compared with each of them.
 const PREFIXES_MAX: usize = 256;
 
-/// How long hours are kept.
+/// How long hours are kept, and whether they have quarters.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase", responses(
     (status = 200, description = "As far as this node knows them", body = Settings)
 ))]
 pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Settings> {
-    Json(written(&eraser.expiry()))
+    Json(written(&eraser.expiry(), eraser.window()))
 }
 
 /// Replaces the settings, and erases what has expired by the new ones.
@@ -54,13 +54,14 @@ pub(super) async fn change_settings(
         return Err(Problem::bad_parameter("revision", why));
     }
     let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
-    audit
-        .begin(&format!("set retention {}, by prefix {:?}", wanted.retention, wanted.retention_by_prefix), dry_run)
-        .await?;
+    let mut window = wanted.window.unwrap_or_else(|| eraser.window());
+    let what =
+        format!("set retention {}, by prefix {:?}, window {window}", wanted.retention, wanted.retention_by_prefix);
+    audit.begin(&what, dry_run).await?;
     if !dry_run {
-        expiry.revision = eraser.set_retention(&expiry.retention, wanted.revision).await?;
+        (expiry.revision, window) = eraser.set(&expiry.retention, wanted.window, wanted.revision).await?;
     }
-    let settings = written(&expiry);
+    let settings = written(&expiry, window);
     let expired = give(&*eraser, Selection::Expired(expiry), dry_run, key).await?;
     Ok(Json(SettingsChange { settings, expired }))
 }
@@ -90,7 +91,7 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     hours.map(Some).ok_or_else(refusal)
 }
 
-fn written(expiry: &Expiry) -> Settings {
+fn written(expiry: &Expiry, window: Window) -> Settings {
     let text = |hours: Option<u32>| {
         hours.map_or(FOREVER.to_owned(), |hours| format_duration(Duration::from_hours(hours.into())))
     };
@@ -98,6 +99,7 @@ fn written(expiry: &Expiry) -> Settings {
     Settings {
         retention: text(rules.remove("").flatten()),
         retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, text(hours))).collect(),
+        window: Some(window),
         revision: Some(expiry.revision),
     }
 }

@@ -77,10 +77,11 @@ impl Expected {
         }
     }
 
-    /// The exact value of quantile `q`: the one of rank `floor(q·(n−1))`.
+    /// The exact value of quantile `q`: the one at rank `q·(n−1)`, interpolated between its neighbours.
     pub fn quantile_ms(&self, q: f64) -> f64 {
-        let rank = (q * (self.values.len() - 1) as f64) as usize;
-        ResponseTime(self.values[rank]).as_ms()
+        let rank = q * (self.values.len() - 1) as f64;
+        let [below, above] = [rank.floor(), rank.ceil()].map(|rank| ResponseTime(self.values[rank as usize]).as_ms());
+        below + rank.fract() * (above - below)
     }
 }
 
@@ -98,7 +99,7 @@ mod tests {
         assert_eq!(truth.hours(0).map(|hour| hour.0).collect::<Vec<_>>(), [0, 1]);
         let hours = truth.take(0);
         assert_eq!((hours[0].1.count, hours[0].1.sum_ms, hours[0].1.min_ms), (2, 4.5, 1.5));
-        assert_eq!((hours[0].1.quantile_ms(0.5), hours[0].1.quantile_ms(1.0)), (1.5, 3.0));
+        assert_eq!((hours[0].1.quantile_ms(0.5), hours[0].1.quantile_ms(1.0)), (2.25, 3.0));
         assert_eq!(hours[1].1.max_ms, 0.000_007);
     }
 }

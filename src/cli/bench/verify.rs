@@ -155,7 +155,8 @@ impl Row {
         }
         self.quantiles.iter().find_map(|quantile| {
             let truth = expected.quantile_ms(quantile.q);
-            let is_bounded = quantile.low_ms <= truth && truth <= quantile.high_ms;
+            // The server interpolates in nanoseconds, so the last digit may differ.
+            let is_bounded = quantile.low_ms <= truth * (1.0 + 1e-9) && truth <= quantile.high_ms * (1.0 + 1e-9);
             // An extra 1e-9 for the rounding of the estimate itself.
             let is_near = (quantile.value_ms - truth).abs() <= truth * (self.relative_accuracy + 1e-9);
             (!is_bounded || !is_near).then(|| format!("quantile {} is {} for {truth}", quantile.q, quantile.value_ms))
@@ -192,16 +193,16 @@ mod tests {
 
     #[test]
     fn equal_is_equal_and_every_difference_is_told() {
-        assert_eq!(check(&[row(2, 4.5, 1.5)]), Verdict { rollups: 1, events: 2, ..Verdict::default() });
+        assert_eq!(check(&[row(2, 4.5, 2.25)]), Verdict { rollups: 1, events: 2, ..Verdict::default() });
         for (row, told) in [
-            (row(3, 4.5, 1.5), "a 1970-01-01T00:00:00Z: count 3 instead of 2"),
-            (row(2, 4.500_000_000_000_001, 1.5), "a 1970-01-01T00:00:00Z: sum_ms 4.500000000000001 instead of 4.5"),
-            (row(2, 4.5, 1.6), "a 1970-01-01T00:00:00Z: quantile 0.5 is 1.6 for 1.5"),
+            (row(3, 4.5, 2.25), "a 1970-01-01T00:00:00Z: count 3 instead of 2"),
+            (row(2, 4.500_000_000_000_001, 2.25), "a 1970-01-01T00:00:00Z: sum_ms 4.500000000000001 instead of 4.5"),
+            (row(2, 4.5, 1.6), "a 1970-01-01T00:00:00Z: quantile 0.5 is 1.6 for 2.25"),
         ] {
             let verdict = check(&[row]);
             assert_eq!((verdict.wrong, verdict.differences), (1, vec![told.to_owned()]));
         }
-        let twice = check(&[row(2, 4.5, 1.5), row(2, 4.5, 1.5)]);
+        let twice = check(&[row(2, 4.5, 2.25), row(2, 4.5, 2.25)]);
         assert!(twice.differences[0].contains("never sent"), "{twice:?}");
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::cli::process::quoted;
 use hourmark::domain::AppId;
-use hourmark::ingest::readers::{DateOrder, DecimalMark, Mapping, Unit, Voice, Zone};
+use hourmark::ingest::readers::{DateOrder, DecimalMark, Mapping, Unit, Voice};
+use hourmark::zone::Zone;
 
 /// What is not given is found in the input, or asked for.
 #[derive(Debug, Clone, Default, clap::Args)]

@@ -1,6 +1,6 @@
 //! What a user says about an input: which fields are meant, and how their times and numbers are written.
 
-use jiff::tz::{Offset, TimeZone};
+use crate::zone::Zone;
 use std::fmt;
 use std::str::FromStr;
 
@@ -168,40 +168,5 @@ impl FromStr for DecimalMark {
 impl fmt::Display for DecimalMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if *self == DecimalMark::Point { "point" } else { "comma" })
-    }
-}
-
-/// A time zone: `UTC`, an offset, or a name of the system's time zone database.
-#[derive(Debug, Clone)]
-pub struct Zone {
-    name: String,
-    pub(super) rules: TimeZone,
-}
-
-impl Zone {
-    pub(super) fn utc() -> Zone {
-        Zone { name: "UTC".to_owned(), rules: TimeZone::UTC }
-    }
-}
-
-impl FromStr for Zone {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Zone, Self::Err> {
-        // A bare `+` in a query string arrives as a space.
-        let name = text.replace(' ', "+");
-        let rules = match super::time::offset_seconds(&name) {
-            Some(seconds) => Offset::from_seconds(seconds).ok().map(TimeZone::fixed),
-            None => TimeZone::get(&name).ok(),
-        };
-        let expected =
-            "takes UTC, an offset such as +01:00, or a zone that this machine's tzdata has, such as Europe/Berlin";
-        rules.map(|rules| Zone { name, rules }).ok_or(expected)
-    }
-}
-
-impl fmt::Display for Zone {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
     }
 }

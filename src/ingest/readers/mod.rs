@@ -36,7 +36,7 @@ mod time;
 mod tools;
 
 pub use layout::{Encoded, Layout};
-pub use mapping::{DateOrder, DecimalMark, Mapping, Unit, Voice, Zone};
+pub use mapping::{DateOrder, DecimalMark, Mapping, Unit, Voice};
 pub use recognise::{HEAD_BYTES, Plan, Unread, has_own_names, recognise, recognise_lines};
 pub(super) use rules::explain_time;
 pub use stage::HELD_BYTES_MAX;

@@ -1,11 +1,12 @@
 //! Reads a time from a cell: a number since 1970, or a date with a time of day, with its own zone or the user's.
 
 use super::date::{self, Date, Spelled};
-use super::mapping::{DateOrder, Zone};
+use super::mapping::DateOrder;
 use super::number::{self, Marks, Plain};
 use crate::domain::{EventTime, fraction_ms, parse_rfc3339};
 use crate::ingest::Reason;
 use crate::ingest::ndjson::epoch_ms;
+use crate::zone::{Zone, offset_seconds};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
@@ -193,27 +194,6 @@ fn thirteen_digits(text: &[u8]) -> Option<i64> {
     let number =
         digits.iter().try_fold(0, |ms, digit| digit.is_ascii_digit().then(|| ms * 10 + i64::from(digit - b'0')));
     number.filter(|_| (b'1'..=b'8').contains(&digits[0]))
-}
-
-/// Seconds east of UTC of `Z`, `UTC`, `GMT`, `+01`, `+0100`, `+01:00` or `UTC+1`.
-pub fn offset_seconds(zone: &str) -> Option<i32> {
-    let is_named =
-        zone.get(..3).is_some_and(|name| name.eq_ignore_ascii_case("utc") || name.eq_ignore_ascii_case("gmt"));
-    let (sign, digits) = match zone.as_bytes()[if is_named { 3 } else { 0 }..] {
-        [] if is_named => return Some(0),
-        [b'Z' | b'z'] if !is_named => return Some(0),
-        [sign @ (b'+' | b'-'), h] if is_named => (sign, [b'0', h, b'0', b'0']),
-        [sign @ (b'+' | b'-'), h, b':', m0, m1] if is_named => (sign, [b'0', h, m0, m1]),
-        [sign @ (b'+' | b'-'), h0, h1] => (sign, [h0, h1, b'0', b'0']),
-        [sign @ (b'+' | b'-'), h0, h1, m0, m1] | [sign @ (b'+' | b'-'), h0, h1, b':', m0, m1] => {
-            (sign, [h0, h1, m0, m1])
-        }
-        _ => return None,
-    };
-    let [h0, h1, m0, m1] = digits.map(|digit| i32::from(digit) - i32::from(b'0'));
-    let (hours, minutes) = (h0 * 10 + h1, m0 * 10 + m1);
-    let is_offset = digits.iter().all(u8::is_ascii_digit) && hours < 24 && minutes < 60;
-    is_offset.then_some((hours * 3600 + minutes * 60) * if sign == b'-' { -1 } else { 1 })
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Planted bugs in giving commands.
 
 use crate::admin::{CommandError, Eraser, Outcome};
-use crate::domain::{Expiry, ProducerId, Retention, Selection};
+use crate::domain::{Expiry, ProducerId, Retention, Selection, Window};
 use crate::format::Command;
 use async_trait::async_trait;
 use cluster::planted::has;
@@ -34,7 +34,16 @@ impl Eraser for Forgetful {
         self.0.expiry()
     }
 
-    async fn set_retention(&self, retention: &Retention, base: Option<u64>) -> Result<u64, CommandError> {
-        self.0.set_retention(retention, base).await
+    fn window(&self) -> Window {
+        self.0.window()
+    }
+
+    async fn set(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        base: Option<u64>,
+    ) -> Result<(u64, Window), CommandError> {
+        self.0.set(retention, window, base).await
     }
 }

@@ -1,7 +1,7 @@
 //! Planted bugs in reading stored rollups.
 
 use crate::domain::{AppId, Hour, Rollup, Values};
-use crate::format::{AppSelection, HourSelection, StoredApps, StoredHours, StoredSummary};
+use crate::format::{AppSelection, HourSelection, ScanSelection, StoredApps, StoredHours, StoredScan, StoredSummary};
 use crate::query::{Progress, ReadError, StoredReads};
 use async_trait::async_trait;
 use cluster::environment::lock;
@@ -53,6 +53,10 @@ impl StoredReads for Misread {
 
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
         self.stored.apps(partition, selection).await
+    }
+
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+        self.stored.scan(partition, selection).await
     }
 
     async fn wait_consumed(

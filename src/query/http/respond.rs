@@ -8,6 +8,7 @@ use crate::query::csv::{Shape, Table};
 use crate::query::error::Error;
 use crate::query::execute::Query;
 use crate::query::request::{Consistency, parse_quantiles};
+use crate::query::time_range::Cut;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -145,7 +146,7 @@ pub async fn answer_hour(
     let response = async {
         let (row, as_of) = match query.hour(&app, hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(refusal_of_app(error, &app)),
+            Err(error) => return Ok(refusal_of_app(error, &app, None)),
         };
         let key = HourKey { app, hour, quantiles };
         let answer = match query.answer_cache().get(&key, row.version) {
@@ -164,11 +165,11 @@ pub async fn answer_hour(
     exchange.finish(response.await)
 }
 
-/// The refusal of a question about one app.
-pub fn refusal_of_app(error: Error, app: &AppId) -> Response {
+/// The refusal of a question about one app. `cut`: if another range was read than was asked for.
+pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
     let Error::NoEvents { is_known, as_of } = error else { return refusal(&error).into_response() };
     let app = app.as_str();
-    let detail = match (&as_of, is_known) {
+    let mut detail = match (&as_of, is_known) {
         (None, false) => format!("no event of the app {app:?} has been taken"),
         (None, true) => format!("the app {app:?} has no events there"),
         (Some(_), _) => format!(
@@ -177,6 +178,9 @@ pub fn refusal_of_app(error: Error, app: &AppId) -> Response {
             if is_known { " there" } else { "" }
         ),
     };
+    if let Some(Cut { answered, window, .. }) = cut.filter(|_| is_known) {
+        detail += &format!("; windows are {window} long, so this was read from {} to {}", answered.from, answered.to);
+    }
     let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
     Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
 }
@@ -185,6 +189,7 @@ pub fn refusal_of_app(error: Error, app: &AppId) -> Response {
 pub fn refusal(error: &Error) -> Problem {
     match error {
         Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
+        Error::Refused(problem) => Problem::clone(problem),
         Error::Unavailable(reason) => Problem::unavailable(reason.clone(), RETRY_AFTER),
         other => {
             tracing::error!(error = %other, "query: a replica failed to answer");

@@ -2,9 +2,13 @@
 
 use super::disk::{Crash, MemoryDisk};
 use crate::domain::{
-    AppId, EventTime, Hour, Identity, ProducerId, ResponseTime, Rollup, Sequence, SketchConfig, TimeLimits, Verdicts,
+    AppId, EventTime, Hour, Identity, ProducerId, Quarter, ResponseTime, Rollup, Sequence, SketchConfig, TimeLimits,
+    Verdicts,
 };
-use crate::format::{Batch, BatchBuilder, Checkpoint, CheckpointAnswer, Entry, EventsEntry, Part, Quarantined, Tally};
+use crate::format::{
+    AppFilter, AppRollups, Batch, BatchBuilder, Checkpoint, CheckpointAnswer, Entry, EventsEntry, Part, Periods,
+    Quarantined, ScanSelection, Tally,
+};
 use crate::rollup::identities::Limits;
 use crate::rollup::journal_rows::JournalRows;
 use crate::rollup::rows::RowStore;
@@ -257,6 +261,28 @@ impl Log {
         }
         assert_eq!(found, self.model.rollups);
         assert_eq!(reader.quarantined(Offset(0), 1000).unwrap(), self.model.quarantined);
+        self.compare_scans(replica);
+    }
+
+    /// Checks scans of every hour, and of some with gaps between them, in small and large pages.
+    fn compare_scans(&self, replica: &Replica) {
+        let hours: BTreeSet<Hour> = self.model.rollups.keys().map(|(_, hour)| *hour).collect();
+        for (every, reads_max) in [(1, 4096), (3, 2)] {
+            let hours: Vec<Hour> = hours.iter().copied().step_by(every).collect();
+            let periods = Periods(hours.iter().map(|hour| Quarter::of(*hour)..Quarter::of(Hour(hour.0 + 1))).collect());
+            let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+            let (mut selection, mut found) = (ScanSelection { apps, after: None, periods, reads_max }, Vec::new());
+            loop {
+                let page = replica.state.reader().scan(&selection).unwrap().scanned;
+                for AppRollups { app, rollups } in page.apps {
+                    found.extend(rollups.into_iter().map(|(place, rollup)| ((app.clone(), hours[place]), rollup)));
+                }
+                let Some(through) = page.through else { break };
+                selection.after = Some(through);
+            }
+            let wanted = self.model.rollups.iter().filter(|((_, hour), _)| hours.binary_search(hour).is_ok());
+            assert_eq!(found, wanted.map(|(key, (_, rollup))| (key.clone(), rollup.clone())).collect::<Vec<_>>());
+        }
     }
 }
 

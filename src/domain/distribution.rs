@@ -1,0 +1,202 @@
+//! What a rollup tells of the distribution of its values: quantiles, and how many are below a limit. Both come with bounds.
+
+use super::{NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Values};
+
+/// Relative error that rounding may add to the edges of a bin. `ln` and the division after it err by some 3e-13 of a bin for keys
+/// up to 1,320, which is 6e-15 of the value; this is far above it.
+const EDGE_SLACK: f64 = 1e-12;
+
+/// The part of the way between two values that may be lost because a double cannot hold a quantile such as 0.99.
+const PLACE_SLACK: f64 = 1e-13;
+
+/// The value of a quantile in ms, with bounds for the true value.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Estimate {
+    /// The estimate. It is exact if both bounds are equal.
+    pub value_ms: f64,
+    /// The true value is not below this.
+    pub low_ms: f64,
+    /// The true value is not above this.
+    pub high_ms: f64,
+    /// The true value, if it is known and whole nanoseconds. A double cannot hold all digits of a long one.
+    pub exact: Option<ResponseTime>,
+}
+
+/// How many values are below a limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Below {
+    /// The estimate.
+    pub count: u64,
+    /// There are at least so many.
+    pub low: u64,
+    /// And at most so many.
+    pub high: u64,
+}
+
+impl Rollup {
+    /// The values of quantiles, in the given order; empty if the rollup is. One that lies between two values is interpolated, as
+    /// spreadsheets and NumPy do it. That keeps the relative accuracy: it is a weighted mean of two estimates that have it.
+    pub fn quantiles(&self, quantiles: &[Quantile], config: &SketchConfig) -> Vec<Estimate> {
+        let estimator = match self.values() {
+            Values::Exact(exact) if exact.is_empty() => return Vec::new(),
+            Values::Exact(_) => None,
+            Values::Sketch(sketch) => Some(sketch.estimator(config)),
+        };
+        let estimate = |rank| estimator.as_ref().map_or(0.0, |estimator| estimator(rank));
+        quantiles.iter().map(|quantile| self.interpolated(*quantile, config, estimate)).collect()
+    }
+
+    /// The same for one quantile of a rollup that is not empty, in a tenth of the time: a ranking asks this of every app.
+    pub(super) fn quantile(&self, quantile: Quantile, config: &SketchConfig) -> Estimate {
+        self.interpolated(quantile, config, |rank| match self.values() {
+            Values::Exact(_) => 0.0,
+            Values::Sketch(sketch) => sketch.estimate(rank, config),
+        })
+    }
+
+    /// How many values are less than `limit`. Only those in the bin of the limit are in doubt.
+    pub fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
+        let exactly = |count| Below { count, low: count, high: count };
+        match self.values() {
+            Values::Exact(exact) => exactly(exact.partition_point(|value| *value < limit.0) as u64),
+            Values::Sketch(_) if limit <= self.min() => exactly(0),
+            Values::Sketch(_) if limit > self.max() => exactly(self.count()),
+            Values::Sketch(sketch) => {
+                let Below { count, low, high } = sketch.below(limit, config);
+                let possible = |count: u64| count.clamp(1, self.count() - 1);
+                Below { count: possible(count), low: possible(low), high: possible(high) }
+            }
+        }
+    }
+
+    /// `estimate`: what the sketch says of the value of a rank.
+    fn interpolated(&self, quantile: Quantile, config: &SketchConfig, estimate: impl Fn(u64) -> f64) -> Estimate {
+        let of_rank = |rank: u64| match self.values() {
+            Values::Exact(exact) => Estimate::exact(ResponseTime(exact[rank as usize])),
+            Values::Sketch(_) if rank == 0 => Estimate::exact(self.min()),
+            Values::Sketch(_) if rank + 1 == self.count() => Estimate::exact(self.max()),
+            Values::Sketch(_) => self.bounded(estimate(rank), config.relative_accuracy()),
+        };
+        let (rank, part) = quantile.place(self.count());
+        if part == 0.0 { of_rank(rank) } else { of_rank(rank).towards(of_rank(rank + 1), part) }
+    }
+
+    /// An estimate with its bounds, limited to the exact minimum and maximum.
+    fn bounded(&self, estimate_ms: f64, accuracy: f64) -> Estimate {
+        let (min, max) = (self.min().as_ms(), self.max().as_ms());
+        Estimate {
+            value_ms: estimate_ms.clamp(min, max),
+            low_ms: (estimate_ms / (1.0 + accuracy) * (1.0 - EDGE_SLACK)).clamp(min, max),
+            high_ms: (estimate_ms / (1.0 - accuracy) * (1.0 + EDGE_SLACK)).clamp(min, max),
+            exact: None,
+        }
+    }
+}
+
+impl Estimate {
+    fn exact(value: ResponseTime) -> Estimate {
+        let value_ms = value.as_ms();
+        Estimate { value_ms, low_ms: value_ms, high_ms: value_ms, exact: Some(value) }
+    }
+
+    /// What lies a `part` of the way from this value to the next one.
+    fn towards(self, next: Estimate, part: f64) -> Estimate {
+        if let (Some(low), Some(high)) = (self.exact, next.exact) {
+            let way_ns = (high.0 - low.0) as f64;
+            let step_ns = part * way_ns;
+            if (step_ns - step_ns.round()).abs() <= way_ns * PLACE_SLACK {
+                return Estimate::exact(ResponseTime(high.0.min(low.0 + step_ns.round() as u64)));
+            }
+            let value_ms = (low.0 as f64 + step_ns) / NS_PER_MS as f64;
+            return Estimate { value_ms, low_ms: value_ms, high_ms: value_ms, exact: None };
+        }
+        let between = |one: f64, other: f64| (one + part * (other - one)).min(one.max(other));
+        Estimate {
+            value_ms: between(self.value_ms, next.value_ms),
+            low_ms: between(self.low_ms, next.low_ms),
+            high_ms: between(self.high_ms, next.high_ms),
+            exact: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    fn rollup_of(values: &[u64], config: &SketchConfig) -> Rollup {
+        let mut rollup = Rollup::default();
+        values.iter().for_each(|value| rollup.record(ResponseTime(*value), false, config));
+        rollup
+    }
+
+    #[test]
+    fn few_values_give_what_a_spreadsheet_gives() {
+        let config = SketchConfig::default();
+        let quantile = |ms: &[u64], q| {
+            let ns: Vec<u64> = ms.iter().map(|ms| ms * NS_PER_MS).collect();
+            rollup_of(&ns, &config).quantiles(&[Quantile::new(q).unwrap()], &config)[0]
+        };
+        assert_eq!(quantile(&[10, 20], 0.5), Estimate::exact(ResponseTime(15_000_000)));
+        assert_eq!(quantile(&[1, 2, 3, 4, 5, 6, 7, 8, 9, 100], 0.99), Estimate::exact(ResponseTime(91_810_000)));
+        assert_eq!(quantile(&[7], 0.3).value_ms, 7.0);
+        assert_eq!(rollup_of(&[1, 2], &config).quantiles(&[Quantile::MEDIAN], &config)[0].value_ms, 0.000_001_5);
+        assert!(Rollup::default().quantiles(&[Quantile::MEDIAN], &config).is_empty());
+    }
+
+    #[test]
+    fn bounds_hold_for_values_on_the_edges_of_bins() {
+        let config = SketchConfig::default();
+        for key in -690..1266 {
+            let edge = (f64::from(key) * (1.01f64 / 0.99).ln()).exp() * 1e6;
+            for ns in (edge as u64).saturating_sub(1).max(2)..=(edge as u64 + 2).min(ResponseTime::MAX.0 - 1) {
+                let mut rollup = rollup_of(&[ns; 100], &config);
+                rollup.record(ResponseTime(1), false, &config);
+                rollup.record(ResponseTime::MAX, false, &config);
+                let (truth, estimate) = (ResponseTime(ns).as_ms(), rollup.quantiles(&[Quantile::MEDIAN], &config)[0]);
+                assert!(estimate.low_ms <= truth && truth <= estimate.high_ms, "{truth} in {estimate:?}");
+            }
+        }
+    }
+
+    fn values() -> impl Strategy<Value = Vec<u64>> {
+        let of = |most: u64| prop::collection::vec(0..=most, 1..200);
+        prop_oneof![of(3), of(1000), of(ResponseTime::MAX.0)]
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #[test]
+        fn quantiles_rise_and_bound_the_truth(mut values in values()) {
+            let config = SketchConfig::default();
+            let rollup = rollup_of(&values, &config);
+            values.sort_unstable();
+            let quantiles: Vec<Quantile> = (0..=100).map(|step| Quantile::new(f64::from(step) / 100.0).unwrap()).collect();
+            let estimates = rollup.quantiles(&quantiles, &config);
+            for (step, estimate) in estimates.iter().enumerate() {
+                // In hundredths, so that the truth needs no rounding before its last step.
+                let (rank, part) = (step * (values.len() - 1) / 100, (step * (values.len() - 1) % 100) as u128);
+                let next = u128::from(values[(rank + 1).min(values.len() - 1)]);
+                let truth = (u128::from(values[rank]) * (100 - part) + next * part) as f64 / 1e8;
+                let rounding = next as f64 / 1e6 * 1e-12;
+                prop_assert!(estimate.low_ms - rounding <= truth && truth <= estimate.high_ms + rounding, "{truth} in {estimate:?}");
+                prop_assert!((estimate.value_ms - truth).abs() <= truth * 0.01 + rounding);
+                prop_assert_eq!(*estimate, rollup.quantile(quantiles[step], &config));
+            }
+            prop_assert!(estimates.windows(2).all(|pair| pair[0].value_ms <= pair[1].value_ms));
+        }
+
+        #[test]
+        fn only_values_near_a_limit_are_in_doubt(values in values(), near: prop::sample::Index, beside in 0u64..3) {
+            let config = SketchConfig::default();
+            let limit = (near.get(&values) + beside).saturating_sub(1);
+            let Below { count, low, high } = rollup_of(&values, &config).below(ResponseTime(limit), &config);
+            let truth = values.iter().filter(|value| **value < limit).count() as u64;
+            prop_assert!((low..=high).contains(&truth) && (low..=high).contains(&count), "{truth}, {count} in {low}..={high}");
+            let close = values.iter().filter(|value| value.abs_diff(limit) as f64 <= limit as f64 * 0.021).count() as u64;
+            prop_assert!(high - low <= close);
+        }
+    }
+}

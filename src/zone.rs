@@ -1,0 +1,62 @@
+//! Time zones as people name them.
+
+use jiff::tz::{Offset, TimeZone};
+use std::fmt;
+use std::str::FromStr;
+
+/// A time zone: `UTC`, an offset, or a name of the time zone database.
+#[derive(Debug, Clone)]
+pub struct Zone {
+    name: String,
+    /// Its offsets.
+    pub rules: TimeZone,
+}
+
+impl Zone {
+    /// UTC.
+    pub fn utc() -> Zone {
+        Zone { name: "UTC".to_owned(), rules: TimeZone::UTC }
+    }
+}
+
+impl FromStr for Zone {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Zone, Self::Err> {
+        // A bare `+` in a query string arrives as a space.
+        let name = text.replace(' ', "+");
+        let rules = match offset_seconds(&name) {
+            Some(seconds) => Offset::from_seconds(seconds).ok().map(TimeZone::fixed),
+            None => TimeZone::get(&name).ok(),
+        };
+        let expected = "takes UTC, an offset such as +01:00, or a zone such as Europe/Berlin";
+        rules.map(|rules| Zone { name, rules }).ok_or(expected)
+    }
+}
+
+impl fmt::Display for Zone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+/// Seconds east of UTC of `Z`, `UTC`, `GMT`, `+01`, `+0100`, `+01:00` or `UTC+1`.
+pub fn offset_seconds(zone: &str) -> Option<i32> {
+    let is_named =
+        zone.get(..3).is_some_and(|name| name.eq_ignore_ascii_case("utc") || name.eq_ignore_ascii_case("gmt"));
+    let (sign, digits) = match zone.as_bytes()[if is_named { 3 } else { 0 }..] {
+        [] if is_named => return Some(0),
+        [b'Z' | b'z'] if !is_named => return Some(0),
+        [sign @ (b'+' | b'-'), h] if is_named => (sign, [b'0', h, b'0', b'0']),
+        [sign @ (b'+' | b'-'), h, b':', m0, m1] if is_named => (sign, [b'0', h, m0, m1]),
+        [sign @ (b'+' | b'-'), h0, h1] => (sign, [h0, h1, b'0', b'0']),
+        [sign @ (b'+' | b'-'), h0, h1, m0, m1] | [sign @ (b'+' | b'-'), h0, h1, b':', m0, m1] => {
+            (sign, [h0, h1, m0, m1])
+        }
+        _ => return None,
+    };
+    let [h0, h1, m0, m1] = digits.map(|digit| i32::from(digit) - i32::from(b'0'));
+    let (hours, minutes) = (h0 * 10 + h1, m0 * 10 + m1);
+    let is_offset = digits.iter().all(u8::is_ascii_digit) && hours < 24 && minutes < 60;
+    is_offset.then_some((hours * 3600 + minutes * 60) * if sign == b'-' { -1 } else { 1 })
+}
