@@ -1,6 +1,7 @@
 //! Parses the numbers of hours and summaries out of JSON answers.
 
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Nanoseconds in a millisecond.
 const NS_PER_MS: u128 = 1_000_000;
@@ -45,19 +46,41 @@ impl Summary {
     }
 }
 
+/// The answer to a question over all apps, each in the form of an hour.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Top {
+    /// The apps.
+    pub apps: BTreeMap<String, Hour>,
+}
+
+impl Top {
+    /// Parses the apps of a ranking by count, and checks that it is one.
+    pub fn read(answer: &Value) -> Result<Top, String> {
+        let rows = answer["apps"].as_array().ok_or_else(|| format!("an answer without apps: {answer}"))?;
+        let read = |row: &Value| {
+            Ok((row["app_id"].as_str().unwrap_or_default().to_owned(), Hour::read_from(row, &answer["from"], 0)?))
+        };
+        let apps: BTreeMap<_, _> = rows.iter().map(read).collect::<Result<_, String>>()?;
+        let is_ranked = apps.len() == rows.len() && rows.iter().rev().is_sorted_by_key(|row| row["count"].as_u64());
+        let count: u64 = apps.values().map(|app| app.count).sum();
+        let is_whole = answer["app_count"] == rows.len() && answer["total"]["count"].as_u64().unwrap_or(0) == count;
+        if is_ranked && is_whole { Ok(Top { apps }) } else { Err(format!("no ranking of all apps: {answer}")) }
+    }
+}
+
 impl Hour {
     /// Parses one hour.
     pub fn read(answer: &Value) -> Result<Hour, String> {
         let revision = answer["revision"].as_u64().ok_or_else(|| format!("an answer without revision: {answer}"))?;
-        Hour::read_from(answer, "hour", revision)
+        Hour::read_from(answer, &answer["hour"], revision)
     }
 
     /// Parses a summary into the form of an hour: the first hour of its range stands for all.
     pub fn read_summary(answer: &Value) -> Result<Hour, String> {
-        Hour::read_from(answer, "from", 0)
+        Hour::read_from(answer, &answer["from"], 0)
     }
 
-    fn read_from(answer: &Value, hour: &str, revision: u64) -> Result<Hour, String> {
+    fn read_from(answer: &Value, hour: &Value, revision: u64) -> Result<Hour, String> {
         let strange = |name: &str| format!("an answer without {name}: {answer}");
         let number = |name: &str| answer[name].as_f64().ok_or_else(|| strange(name));
         let whole = |name: &str| answer[name].as_u64().ok_or_else(|| strange(name));
@@ -65,7 +88,7 @@ impl Hour {
         let quantiles =
             quantiles.iter().map(|quantile| Some((quantile["q"].as_f64()?, quantile["value_ms"].as_f64()?)));
         Ok(Hour {
-            hour: answer[hour].as_str().and_then(hour_of_text).ok_or_else(|| strange(hour))?,
+            hour: hour.as_str().and_then(hour_of_text).ok_or_else(|| strange("its hour"))?,
             count: whole("count")?,
             revision,
             late: whole("late")?,

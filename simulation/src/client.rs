@@ -1,7 +1,8 @@
 //! An HTTP client inside the simulated world: one connection per request, a deadline on each.
 
-use crate::answer::{Hour, Summary, hour_text};
+use crate::answer::{Hour, Summary, Top, hour_text};
 use crate::node_start::HTTP_PORT;
+use crate::oracle::SHARED_PREFIX;
 use crate::trace;
 use bytes::Bytes;
 use cluster::Secret;
@@ -138,12 +139,22 @@ impl Client {
         self.numbers(host, &path, Hour::read_summary).await
     }
 
-    async fn numbers(
+    /// Asks for all apps that producers share.
+    pub async fn top(&self, host: &str) -> Result<Option<Top>, NoAnswer> {
+        self.numbers(host, &top_path(), Top::read).await
+    }
+
+    /// The same, again until there is an answer.
+    pub async fn settled_top(&self, host: &str) -> Result<Top, String> {
+        Top::read(&self.settled(host, &top_path()).await?)
+    }
+
+    async fn numbers<T>(
         &self,
         host: &str,
         path: &str,
-        read: fn(&Value) -> Result<Hour, String>,
-    ) -> Result<Option<Hour>, NoAnswer> {
+        read: fn(&Value) -> Result<T, String>,
+    ) -> Result<Option<T>, NoAnswer> {
         let answer = self.get(host, path).await.map_err(|_| NoAnswer::Unanswered)?;
         match answer.status {
             200 => read(&answer.body).map(Some).map_err(NoAnswer::Wrong),
@@ -237,4 +248,8 @@ fn shortened(body: &Value) -> String {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }
+}
+
+fn top_path() -> String {
+    format!("/v1/top?{MONTH}&prefix={SHARED_PREFIX}&by=count&limit=1000&q=0,0.5,0.99,1")
 }

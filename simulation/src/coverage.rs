@@ -163,6 +163,7 @@ pub const SITUATIONS: &[Situation] = &[
         "new certificates are in use",
         "",
     )),
+    reported("all_apps_read", "a question over all apps is answered"),
     reported("own_write_read", "a read with the token of an ack is answered"),
     reported("hour_crossed", "an hour ends during the run"),
     reported("late_event", "an event arrives after its hour was sealed"),

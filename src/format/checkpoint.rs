@@ -247,7 +247,7 @@ fn take_quarantined(reader: &mut Reader<'_>) -> Result<Quarantined, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{EventTime, MS_PER_HOUR, ResponseTime};
+    use crate::domain::{EventTime, MS_PER_HOUR, ResponseTime, SketchConfig};
     use crate::format::rollup::tests::rollup_of;
     use crate::format::{BatchBuilder, golden};
     use proptest::prelude::*;
@@ -320,6 +320,36 @@ mod tests {
         }
         let deltas = values.into_iter().map(|((app, hour), values)| (app, hour, rollup_of(&values))).collect();
         (batch.finish().len(), Checkpoint { deltas, ..Checkpoint::default() }.encode().len())
+    }
+
+    #[test]
+    fn the_deltas_of_a_batch_stay_within_their_ratio_with_quarters() {
+        let (config, hour) = (SketchConfig::default(), Hour(498_716));
+        for (values, quarters) in
+            [1, 2, 4, 65, 66, 128, 256].into_iter().flat_map(|values| [1, 2, 3, 4].map(|quarters| (values, quarters)))
+        {
+            let (mut batch, mut deltas) = (BatchBuilder::default(), Vec::new());
+            for name in 0..100 {
+                let (app, mut delta) = (char::from_u32(0x100 + name).unwrap().to_string(), Rollup::default());
+                // Neighbouring times and small whole values are smallest in the batch, and values far apart largest in a delta.
+                for place in 0..quarters {
+                    for index in (place..values).step_by(quarters as usize) {
+                        let time =
+                            hour.start().0 + place * MS_PER_HOUR / 4 + if place == 0 { MS_PER_HOUR / 4 - 1 } else { 0 };
+                        let value = ResponseTime((1 + index * 126 / values) * 1_000_000);
+                        batch.add(&app, EventTime(time), value);
+                        delta.record_in(Some(place as u8), [value].into_iter(), 0, &config);
+                    }
+                }
+                deltas.push((AppId::new(&app).unwrap(), hour, delta));
+            }
+            let (batch, checkpoint) =
+                (batch.finish().len(), Checkpoint { deltas, ..Checkpoint::default() }.encode().len());
+            assert!(
+                checkpoint <= DELTA_RATIO * batch,
+                "{values} values in {quarters} quarters: {batch} bytes became {checkpoint}"
+            );
+        }
     }
 
     #[test]

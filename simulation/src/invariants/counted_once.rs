@@ -7,7 +7,7 @@ use super::fresh_reads::fresh_marked;
 use super::quantiles::quantiles_bounded;
 use super::violation::Violation;
 use crate::client::Client;
-use crate::oracle::{ERASED_PREFIX, Key, Ledger, Markers};
+use crate::oracle::{ERASED_PREFIX, Key, Ledger, Markers, SHARED_PREFIX};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,9 +64,10 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
     }
 }
 
-/// The summary of all hours of an app equals the sum of the hours.
+/// The summary of all hours of an app equals the sum of the hours, and so does its row among all apps.
 async fn ranges_merge(client: &Client, host: &str, ledger: &Ledger) -> Result<(), Violation> {
     let apps: BTreeSet<&str> = ledger.shared.keys().map(|(app, _)| app.as_str()).collect();
+    let top = client.settled_top(host).await.map_err(unanswered)?;
     for app in apps {
         let mut whole = ledger.whole(app);
         if whole.values.is_empty() {
@@ -82,6 +83,12 @@ async fn ranges_merge(client: &Client, host: &str, ledger: &Ledger) -> Result<()
         }
         whole.values.sort_unstable();
         quantiles_bounded(&place, &answer.whole, &whole.values)?;
+        if app.starts_with(SHARED_PREFIX) {
+            let place = format!("{host}, {app} among all apps");
+            let row = top.apps.get(app).ok_or_else(|| Violation::new("counted-once", format!("{place} is missing")))?;
+            exact(&place, row, &whole.acked)?;
+            quantiles_bounded(&place, row, &whole.values)?;
+        }
     }
     Ok(())
 }

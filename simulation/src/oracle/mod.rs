@@ -16,6 +16,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// What the apps begin with that are erased. They are not in the ledger: their client knows what is left of them.
 pub const ERASED_PREFIX: &str = "erased-";
 
+/// What the apps begin with that producers write to.
+pub const SHARED_PREFIX: &str = "app-";
+
 /// An app and an hour (hours since the Unix epoch).
 pub type Key = (String, u64);
 
@@ -94,6 +97,17 @@ impl Ledger {
         let mut whole = Account::default();
         self.hours_of(app).for_each(|account| whole.merge(account));
         whole
+    }
+
+    /// What was sent and acked for each app with the [`SHARED_PREFIX`], without the values.
+    pub fn shared_apps(&self) -> BTreeMap<String, Account> {
+        let mut apps = BTreeMap::<String, Account>::new();
+        for ((app, _), hour) in self.shared.iter().filter(|((app, _), _)| app.starts_with(SHARED_PREFIX)) {
+            let whole = apps.entry(app.clone()).or_default();
+            whole.sent.merge(&hour.sent);
+            whole.acked.merge(&hour.acked);
+        }
+        apps
     }
 
     /// The number of hours with acked events of an app that producers write to.

@@ -167,12 +167,14 @@ impl Eraser {
         self.check(&host, &key, "").await
     }
 
-    /// Lets old hours expire, or keeps them again.
+    /// Lets old hours expire, or keeps them again. Turns quarters on and off too, which must change no hour of any app.
     async fn change_retention(&mut self) -> Result<(), Violation> {
         let (kept, expires) = (format!("{KEPT_HOURS}h"), self.revision % 2 == 1);
         let rules =
             json!({ ERASED_PREFIX: kept, format!("{ERASED_PREFIX}old-"): if expires { &kept } else { "forever" } });
-        let settings = json!({"retention": "forever", "retention_by_prefix": rules, "revision": self.revision});
+        let window = if self.revision % 3 == 2 { "1h" } else { "15m" };
+        let settings =
+            json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
         let answer =
             self.request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string()).await?;
         self.revision += 1;

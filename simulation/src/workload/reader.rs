@@ -21,6 +21,7 @@ pub(super) async fn run(mut actor: Actor) {
             5 | 6 => marked(&mut actor).await,
             7 | 8 => local(&mut actor).await,
             9 | 10 => own_write(&mut actor).await,
+            11 if actor.random.random_bool(0.5) => top(&mut actor).await,
             11 => summary(&mut actor).await,
             _ => metrics(&mut actor).await,
         }
@@ -84,6 +85,29 @@ async fn summary(actor: &mut Actor) {
     }
 }
 
+/// Asks for all apps at once.
+async fn top(actor: &mut Actor) {
+    let host = actor.any_host();
+    let before = actor.shared.ledger.borrow().shared_apps();
+    let answer = actor.client.top(&host).await;
+    let Some(Some(mut top)) = answered(actor, &format!("{host}, all apps"), answer) else { return };
+    coverage::reached("all_apps_read");
+    let now = actor.shared.ledger.borrow().shared_apps();
+    for (app, account) in &now {
+        let acked =
+            before.get(app).filter(|_| !actor.shared.may_miss).map_or_else(Tally::default, |before| before.acked);
+        actor.shared.report(fresh_local(
+            &format!("{host}, {app} among all apps"),
+            top.apps.remove(app).as_ref(),
+            &acked,
+            account,
+        ));
+    }
+    if let Some(app) = top.apps.keys().next() {
+        actor.shared.report(Err(Violation::new("nothing-unsent", format!("{host} ranks {app}, which nobody sent"))));
+    }
+}
+
 /// Asks for an hour. `Some(None)`: it has no events; `None`: there is no answer now.
 async fn ask(actor: &Actor, host: &str, key: &Key, more: &str) -> Option<Option<Hour>> {
     let answer = actor.client.hour(host, &key.0, key.1, more).await;
@@ -91,7 +115,7 @@ async fn ask(actor: &Actor, host: &str, key: &Key, more: &str) -> Option<Option<
 }
 
 /// Returns the answer if there is one now. One that no node should give is a violation.
-fn answered(actor: &Actor, place: &str, answer: Result<Option<Hour>, NoAnswer>) -> Option<Option<Hour>> {
+fn answered<T>(actor: &Actor, place: &str, answer: Result<Option<T>, NoAnswer>) -> Option<Option<T>> {
     match answer {
         Ok(answer) => return Some(answer),
         Err(NoAnswer::Unanswered) => {}

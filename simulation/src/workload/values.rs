@@ -2,6 +2,7 @@
 
 use super::actor::Actor;
 use crate::oracle::Events;
+use crate::oracle::SHARED_PREFIX;
 use rand::RngExt;
 use std::fmt::Write;
 
@@ -19,7 +20,7 @@ impl Actor {
                 // Half of all events belong to one app, so that partitions have unequal load.
                 let app = if self.random.random_bool(0.5) { 0 } else { self.random.random_range(0..load.apps) };
                 let time = self.draw_time(now_ms, load.late_ms);
-                (format!("app-{app}"), time, self.draw_value())
+                (format!("{SHARED_PREFIX}{app}"), time, self.draw_value())
             })
             .collect()
     }
