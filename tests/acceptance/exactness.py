@@ -5,8 +5,8 @@
 
 EVENTS: NDJSON, plain or .zst. DIR: contains oracle.py and compare.py (which need numpy). The file is split into shuffled parts, which
 `hourmark send` sends to different nodes in parallel, with safe retries. With --kill, a random node is killed (SIGKILL) and started again
-every few seconds meanwhile. Exit 0: counts, minima and maxima are exact, averages within 1e-9, quantiles within 1 %, no event is lost or
-counted twice, and all replicas have equal digests.
+every few seconds meanwhile, and also while the questions over all apps are asked again and again. Exit 0: counts, minima and maxima are
+exact, averages within 1e-9, quantiles within 1 %, no event is lost or counted twice, and all replicas have equal digests.
 """
 import argparse
 import io
@@ -31,6 +31,30 @@ def lines_of(path):
     return list(open(path, "rb"))
 
 
+def ask_over_all(cluster, killer, days):
+    """The answers over all apps. They must stay the same while the killer, if there is one, takes five nodes down."""
+    rows, asked = list(harness.answers_over_all(cluster, days)), 1
+    if killer:
+        killer.start()
+        while killer.kills < 5:
+            asked += 1
+            if list(harness.answers_over_all(cluster, days)) != rows:
+                killer.stop()
+                raise SystemExit("the answers over all apps have changed")
+        killer.stop()
+        cluster.wait_whole()
+    say(f"the questions over all apps were asked {asked} times")
+    return rows
+
+
+def compare(tools, truth, rows, levels):
+    actual = truth + ".actual"
+    with open(actual, "w") as file:
+        file.writelines(json.dumps(row) + "\n" for row in rows)
+    return subprocess.run([sys.executable, os.path.join(tools, "compare.py"), truth, actual, "--alpha", "0.01", "--clamped", "--monotone",
+                           "--rank", "lower_upper", "--median", "mid", "--levels", levels]).returncode
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("events")
@@ -44,12 +68,11 @@ def main():
     lines = lines_of(arguments.events)
     if not arguments.no_shuffle:
         chance.shuffle(lines)
-    with Cluster(base_port=arguments.base_port) as cluster:
+    with Cluster(base_port=arguments.base_port, extra=["--partitions", "3"]) as cluster:
         directory = cluster.directory
         # First, because it fails at once if something is missing that the tools need.
-        truth, levels = os.path.join(directory, "truth.jsonl"), "hour,day,app"
-        subprocess.run([sys.executable, os.path.join(arguments.tools, "oracle.py"), arguments.events, "-o", truth,
-                        "--levels", levels], check=True)
+        truth = os.path.join(directory, "truth.jsonl")
+        subprocess.run([sys.executable, os.path.join(arguments.tools, "oracle.py"), arguments.events, "-o", truth], check=True)
         killer = Killer(cluster, chance)
         if arguments.kill:
             killer.start()
@@ -79,16 +102,13 @@ def main():
         cluster.wait_whole()
         total = {key: sum(summary[key] for summary in summaries) for key in ("accepted", "duplicate", "rejected")}
         say(f"sent {len(lines)} lines in {took:.1f} s with {killer.kills} kills: {total}")
-        actual = os.path.join(directory, "actual.jsonl")
-        with open(actual, "w") as file:
-            for row in harness.answers(cluster):
-                file.write(json.dumps(row) + "\n")
+        rows = list(harness.answers(cluster))
+        over_all = ask_over_all(cluster, Killer(cluster, chance) if arguments.kill else None, {row["date"] for row in rows} - {None})
         digests = cluster.digests_agree()
         say(f"all replicas have the same digests: {json.dumps(digests)}")
-    compared = subprocess.run([sys.executable, os.path.join(arguments.tools, "compare.py"), truth, actual, "--alpha", "0.01",
-                               "--clamped", "--monotone", "--levels", levels])
+    codes = compare(arguments.tools, truth, rows, "hour,day,app"), compare(arguments.tools, truth, over_all, "app,all_day,all")
     print(json.dumps({"seconds": took, "kills": killer.kills, **total}))
-    sys.exit(compared.returncode)
+    sys.exit(max(codes))
 
 
 main()

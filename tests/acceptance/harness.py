@@ -176,6 +176,15 @@ def answers(cluster, levels=("hour", "day", "app")):
             yield row("app", name, None, None, summary)
 
 
+def answers_over_all(cluster, days):
+    """The same for the levels app, all_day and all, from the questions over all apps. At most 1,000 apps and 2,500 days."""
+    _, top = cluster.ask(f"/v1/top?from=1970-01-01&limit=1000&q={QUANTILES}")
+    yield from (row("app", app["app_id"], None, None, app) for app in top["apps"])
+    yield row("all", None, None, None, top["total"])
+    _, series = cluster.ask(f"/v1/series?from={min(days)}&to={next_day(max(days))}&step=day&q={QUANTILES}")
+    yield from (row("all_day", None, point["from"][:10], None, point) for point in series["points"])
+
+
 def next_day(day):
     import datetime
     return (datetime.date.fromisoformat(day) + datetime.timedelta(days=1)).isoformat()
@@ -184,4 +193,5 @@ def next_day(day):
 def row(level, app, date, hour, numbers):
     return {"level": level, "app_id": app, "date": date, "hour": hour, "count": numbers["count"],
             "avg": numbers["average_ms"], "min": numbers["min_ms"], "max": numbers["max_ms"], "sum": numbers["sum_ms"],
+            "median": numbers["median_ms"],
             "q": {str(q["q"]): q["value_ms"] for q in numbers["quantiles"]}}
