@@ -63,7 +63,7 @@ pub struct TopParameters {
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
     pub limit: Option<String>,
     /// Leave out apps with fewer events in the range.
-    #[param(value_type = Option<u64>, minimum = 1)]
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
     pub count_min: Option<String>,
     /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
@@ -209,14 +209,16 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("{other:?} is neither asc nor desc"))),
     };
-    let count_min = given.count_min.as_deref().map(str::parse).transpose();
+    let count_min = given.count_min.as_deref().map_or(Some(1), |text| text.parse().ok());
+    let count_min = count_min.filter(|count| (1..=1_000_000_000).contains(count));
     let apps_max = if given.curve.is_some() { CURVES_MAX } else { APPS_MAX };
     Ok(Ranking {
         period: usize::from(given.compare.is_some()),
         figure,
         is_change: changed.is_some(),
         is_ascending,
-        count_min: count_min.map_err(|_| Problem::bad_parameter("count_min", "is not a whole number"))?.unwrap_or(1),
+        count_min: count_min
+            .ok_or_else(|| Problem::bad_parameter("count_min", "is not a whole number from 1 to 1000000000"))?,
         apps_max: request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, apps_max)?,
     })
 }
