@@ -4,7 +4,7 @@ use super::columns::{Choice, Column, Unclear, choose};
 use super::encoding::text;
 use super::mapping::{Mapping, Unit};
 use super::number::without_unit;
-use super::rules::{Cell, Cells, Flaw};
+use super::rules::{Cell, Cells, Flaw, VALUE, shown};
 use super::time::looks_like_time;
 use super::tools::tool;
 use crate::ingest::Reason;
@@ -25,14 +25,41 @@ const KEYS: [(&str, Option<Unit>); 8] = [
     ("latency", None),
 ];
 
-/// A whole number after Apache's usual fields is `%D`, microseconds, if half of them are this large. Smaller ones may as well be
-/// `%T`, or Tomcat's milliseconds.
-const MICROSECONDS_MIN: u64 = 200;
+/// A whole number after Apache's usual fields is `%D`, microseconds, only if half of them reach the first of these, and one the second.
+/// Smaller ones may as well be ports, lengths of requests, `%T`, or Tomcat's milliseconds.
+const MICROSECONDS_MIN: (u64, u64) = (1000, 1 << 16);
+
+/// Bytes sent exceed those of the body by the headers.
+const HEADER_BYTES_MAX: u64 = 2000;
 
 /// Where the cells are in a line.
 #[derive(Debug, Clone)]
 pub struct AccessLog {
     parts: [Option<Part>; 5],
+    /// How the time taken was written in the lines that were recognised, and how many words these had.
+    spelling: Option<Spelling>,
+    words: usize,
+    /// Whether the unit was concluded from that spelling.
+    is_unit_guessed: bool,
+}
+
+/// How a number is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Spelling {
+    Whole,
+    Fraction,
+    WithUnit,
+}
+
+impl Spelling {
+    fn of(word: &[u8]) -> Option<Spelling> {
+        match word {
+            _ if is_whole(word) => Some(Spelling::Whole),
+            [b'0'..=b'9', ..] if word.splitn(2, |byte| *byte == b'.').all(is_whole) => Some(Spelling::Fraction),
+            [b'0'..=b'9', ..] if matches!(without_unit(&text(word)), Some((_, Some(_)))) => Some(Spelling::WithUnit),
+            _ => None,
+        }
+    }
 }
 
 /// A field. Words are counted from the time, because what stands before it varies: prefixes of syslog, names with blanks.
@@ -180,7 +207,26 @@ impl AccessLog {
     pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, Flaw> {
         let words =
             Words::of(line).ok_or_else(|| Flaw::new(Reason::InvalidRow, "the line is no entry of this access log"))?;
-        Ok(self.parts.each_ref().map(|part| part.as_ref().map(|part| words.part(part)).unwrap_or_default()))
+        let cells = self.parts.each_ref().map(|part| part.as_ref().map(|part| words.part(part)).unwrap_or_default());
+        if self.is_of_other_form(&words, &cells[VALUE]) {
+            let word = shown(&text(&cells[VALUE]));
+            let why = format!(
+                "the line has not the form of the first ones, so {word} may not be its time taken: send such lines apart"
+            );
+            return Err(Flaw::new(Reason::InvalidRow, why));
+        }
+        Ok(cells)
+    }
+
+    /// Whether another number may stand where the time taken was, as after the server's format has gained a word.
+    fn is_of_other_form(&self, words: &Words<'_>, value: &[u8]) -> bool {
+        let (Some(known), Some(spelling)) = (self.spelling, Spelling::of(value)) else { return false };
+        match self.parts[VALUE] {
+            Some(Part::Word(number)) if words.words.len() != self.words => {
+                spelling != known || Spelling::of(words.word(number + 1)) == Some(known)
+            }
+            _ => self.is_unit_guessed && spelling != known && spelling != Spelling::WithUnit && value != b"0",
+        }
     }
 }
 
@@ -191,6 +237,8 @@ struct Form {
     apps: Vec<(&'static str, Part)>,
     /// The time taken, if the line has one.
     value: Option<(String, Part, Option<Unit>)>,
+    /// Otherwise the words each of which may be it.
+    rivals: Vec<usize>,
 }
 
 impl Form {
@@ -218,44 +266,107 @@ impl Form {
         } else {
             return Form::combined(words);
         };
-        Some(Form { name, apps, value: Some(value) })
+        Some(Form { name, apps, value: Some(value), rivals: Vec::new() })
     }
 
     /// The format of Apache and nginx, with whatever their operators have added.
     fn combined(words: &Words<'_>) -> Option<Form> {
         let request = words.words.iter().take(4).position(|word| word.starts_with(b"\""))?;
-        let mut added = (request + 3..words.words.len()).map(|number| (number, words.word(number)));
-        let at = |number: usize, unit| (format!("word {number} after the time"), Part::Word(number), unit);
-        let keyed = KEYS.iter().find(|(key, _)| !words.part(&Part::Keyed((*key).to_owned())).is_empty());
-        let has_unit = |word: &[u8]| {
-            word.first().is_some_and(u8::is_ascii_digit) && matches!(without_unit(&text(word)), Some((_, Some(_))))
+        let added = |fits: &dyn Fn(usize) -> bool| {
+            (request + 3..words.words.len()).filter(|number| fits(*number)).collect::<Vec<_>>()
         };
-        let whole: Vec<usize> = added.clone().filter(|(_, word)| is_whole(word)).map(|(number, _)| number).collect();
-        let (name, value) = if let Some((key, unit)) = keyed {
-            ("an access log", Some(((*key).to_owned(), Part::Keyed((*key).to_owned()), *unit)))
-        } else if let Some((number, _)) =
-            added.clone().find(|(number, word)| has_unit(word) && *word == words.words[*number])
-        {
-            if number == 9 && whole == [6] {
-                return Some(Form {
-                    name: "a log of Traefik",
-                    apps: vec![("router", Part::Word(7))],
-                    value: Some(at(9, None)),
-                });
+        let keyed = KEYS
+            .iter()
+            .map(|(key, unit)| (Part::Keyed((*key).to_owned()), key, unit))
+            .find(|(part, ..)| !words.part(part).is_empty());
+        if let Some((part, key, unit)) = keyed {
+            // nginx writes its seconds with decimals.
+            let unit = unit.filter(|unit| *unit != Unit::Seconds || !is_whole(&words.part(&part)));
+            return Some(Form {
+                name: "an access log",
+                apps: Vec::new(),
+                value: Some(((*key).to_owned(), part, unit)),
+                rivals: Vec::new(),
+            });
+        }
+        let with_unit = added(&|number| Spelling::of(words.words[number]) == Some(Spelling::WithUnit));
+        let (seconds, whole) =
+            (added(&|number| is_seconds(words.word(number))), added(&|number| is_whole(words.word(number))));
+        let (name, apps, rivals, unit) = match (&with_unit[..], &seconds[..]) {
+            ([9], _) if whole == [6] => ("a log of Traefik", vec![("router", Part::Word(7))], with_unit, None),
+            ([_, ..], _) => ("an access log", Vec::new(), with_unit, None),
+            // The ingress of Kubernetes: the name of the upstream follows in brackets, and then the upstream's own times.
+            (_, [first, ..]) if words.words.get(first + 1).is_some_and(|word| word.starts_with(b"[")) => {
+                (NGINX, Vec::new(), vec![*first], Some(Unit::Seconds))
             }
-            ("an access log", Some(at(number, None)))
-        } else if let Some((number, _)) = added.find(|(_, word)| is_seconds(word)) {
-            ("a log of nginx", Some(at(number, Some(Unit::Seconds))))
-        } else if let [number] = whole[..] {
-            (APACHE, Some(at(number, Some(Unit::Microseconds))))
-        } else {
-            ("an access log", None)
+            (_, [_, ..]) => (NGINX, Vec::new(), seconds, Some(Unit::Seconds)),
+            _ if whole.len() == 1 => (APACHE, Vec::new(), whole, Some(Unit::Microseconds)),
+            _ => ("an access log", Vec::new(), Vec::new(), None),
         };
-        Some(Form { name, apps: Vec::new(), value })
+        Some(match rivals[..] {
+            [number] => Form { name, apps, value: Some(word_at(number, unit)), rivals: Vec::new() },
+            _ => Form { name, apps, value: None, rivals },
+        })
     }
 }
 
 const APACHE: &str = "a log of Apache";
+const NGINX: &str = "a log of nginx";
+
+fn word_at(number: usize, unit: Option<Unit>) -> (String, Part, Option<Unit>) {
+    (format!("word {number} after the time"), Part::Word(number), unit)
+}
+
+/// Whether the whole numbers in this part can hardly be anything but Apache's `%D`.
+fn are_microseconds(entries: &[(Words<'_>, Form)], part: &Part) -> bool {
+    const FEW: usize = 5;
+    let number = |word: &[u8]| text(word).parse::<u64>().ok();
+    let of_entry =
+        |(words, _): &(Words<'_>, Form)| Some((number(&words.part(part))?, number(words.word(3)).unwrap_or(0)));
+    let mut numbers: Vec<(u64, u64)> = entries.iter().filter_map(of_entry).collect();
+    numbers.sort_unstable();
+    let (Some((least, _)), Some((most, _))) = (numbers.first(), numbers.last()) else { return false };
+    let are_sizes =
+        numbers.iter().all(|(number, body)| number.checked_sub(*body).is_some_and(|more| more <= HEADER_BYTES_MAX));
+    // Numbers of processes and connections lie close together.
+    let are_serial = numbers.len() >= FEW && most - least < least / 10;
+    numbers[numbers.len() / 2].0 >= MICROSECONDS_MIN.0 && *most >= MICROSECONDS_MIN.1 && !are_sizes && !are_serial
+}
+
+/// What the user has to say before a log of this form can be read.
+fn question(entries: &[(Words<'_>, Form)], (words, form): &(Words<'_>, Form), mapping: &Mapping) -> Option<String> {
+    let option = |flag, value| mapping.voice.option(flag, value);
+    let have_one = "have the server log one ($request_time in nginx, %D in Apache)";
+    match &form.value {
+        _ if mapping.value.is_some() => None,
+        None if form.rivals.is_empty() => Some(format!(
+            "no time taken is seen in it: {have_one}, or give {}, counting the words after the time; what is in quotes is one word",
+            option("value", "NUMBER")
+        )),
+        None => {
+            let rival = |number: &usize| {
+                format!(
+                    "{} for {}",
+                    mapping.voice.option("value", &number.to_string()),
+                    shown(&text(words.word(*number)))
+                )
+            };
+            Some(format!(
+                "several words may be the time taken: give {}",
+                form.rivals.iter().map(rival).collect::<Vec<_>>().join(", or ")
+            ))
+        }
+        Some((name, part, _)) if form.name == APACHE && mapping.unit.is_none() && !are_microseconds(entries, part) => {
+            Some(format!(
+                "{name}, such as {}, may be microseconds (%D of Apache), milliseconds (Tomcat), or a port or a size. If it is the time \
+             taken, give {}. If not, {have_one}",
+                shown(&text(&words.part(part))),
+                option("unit", "us|ms|s"),
+            ))
+        }
+        Some(_) => None,
+    }
+}
 
 /// What the lines are as an access log. `None` if they are none; an error, with the log's name, if its fields are not clear.
 pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog, Choice), Unclear>> {
@@ -264,26 +375,21 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
         .filter_map(|line| Words::of(line).and_then(|words| Form::of(&words).map(|form| (words, form))))
         .collect();
     // The commonest form: a header that a client has sent may look like a time taken.
-    let kind = |form: &Form| (form.name, form.value.as_ref().map(|(name, ..)| name.clone()));
-    let kinds: Vec<_> = entries.iter().map(|(_, form)| kind(form)).collect();
-    let commonest =
-        (0..entries.len()).rev().max_by_key(|one| kinds.iter().filter(|other| **other == kinds[*one]).count())?;
-    let (words, Form { name, apps, value }) = &entries[commonest];
-    let mut unit = value.as_ref().and_then(|(.., unit)| *unit);
-    if let Some((_, part, _)) = value.as_ref().filter(|_| *name == APACHE) {
-        let is_large = |(words, _): &&(Words<'_>, Form)| {
-            text(&words.part(part)).parse().is_ok_and(|number: u64| number >= MICROSECONDS_MIN)
-        };
-        unit = unit.filter(|_| 2 * entries.iter().filter(is_large).count() >= entries.len());
+    let kind = |form: &Form| (form.name, form.value.as_ref().map(|(name, _, unit)| (name.clone(), *unit)));
+    let kinds: Vec<_> = entries.iter().map(|(words, form)| (kind(form), words.words.len())).collect();
+    let frequency = |one: &usize| {
+        let alike = kinds.iter().filter(|other| other.0 == kinds[*one].0);
+        (alike.clone().count(), alike.filter(|other| other.1 == kinds[*one].1).count())
+    };
+    let entry @ (words, Form { name, apps, value, rivals }) =
+        &entries[(0..entries.len()).rev().max_by_key(frequency)?];
+    if let Some(why) = question(&entries, entry, mapping) {
+        return Some(Err((if *name == APACHE { "an access log" } else { name }, why)));
     }
-    if value.is_none() && mapping.value.is_none() {
-        let option = mapping.voice.option("value", "NUMBER");
-        let why = format!(
-            "no time taken is seen in it. Have the server log one ($request_time in nginx, %D in Apache), or give {option}, counting the \
-             words after the time; what is in quotes is one word"
-        );
-        return Some(Err((name, why)));
-    }
+    let named = rivals.iter().find(|number| mapping.value == Some(number.to_string()));
+    let value = value.clone().or(named.map(|number| word_at(*number, (*name == NGINX).then_some(Unit::Seconds))));
+    let unit =
+        value.as_ref().and_then(|(_, part, unit)| unit.filter(|_| *name != APACHE || are_microseconds(&entries, part)));
     let parts = parts(words, apps, value.as_ref().map(|(name, part, _)| (name.clone(), part.clone())));
     let column =
         |(name, part): &(String, Part)| Column { name: name.clone(), sample: text(&words.part(part)).into_owned() };
@@ -292,7 +398,10 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
     let tool = tool(name, &[], &app, ["time", value.as_ref().map_or("", |(name, ..)| name)], unit);
     Some(match choose(&columns, Some(&tool), mapping) {
         Ok(choice) => {
-            Ok((AccessLog { parts: choice.columns.map(|column| column.map(|column| parts[column].1.clone())) }, choice))
+            let spelling = choice.columns[VALUE].and_then(|column| Spelling::of(columns[column].sample.as_bytes()));
+            let parts = choice.columns.map(|column| column.map(|column| parts[column].1.clone()));
+            let is_unit_guessed = mapping.unit.is_none() && choice.unit.is_some();
+            Ok((AccessLog { parts, spelling, words: words.words.len(), is_unit_guessed }, choice))
         }
         Err(why) => Err((name, why)),
     })

@@ -60,3 +60,48 @@ fn requests_of_gatling_are_read_in_the_lines_of_all_versions() {
         assert_events(&text, "", &["Home page 2026-12-22T20:15:03.123Z 120"]);
     }
 }
+
+fn log_of(start: &str, ends: &[&str]) -> String {
+    ends.iter().map(|end| format!("{start} {end}\n")).collect()
+}
+
+fn values(outcome: &Outcome) -> Vec<&str> {
+    outcome.events.iter().filter_map(|event| event.rsplit(' ').next()).collect()
+}
+
+#[test]
+fn a_number_that_may_be_something_else_is_a_question() {
+    let common = COMBINED.split(" \"-\"").next().unwrap();
+    for (start, ends) in [
+        (COMBINED, &["443", "443"][..]),
+        (COMBINED, &["8443", "8443"]),
+        (COMBINED, &["431", "388", "2000000"]),
+        (COMBINED, &["700001", "700002", "700002", "700003", "700007"]),
+        (&COMBINED.replace(" 512 ", " 90000 "), &["90230"]),
+        (common, &["230", "450", "1200"]),
+    ] {
+        assert_unread(log_of(start, ends), "", &["Apache", "Tomcat", "a port or a size", "--unit"]);
+    }
+    assert_eq!(values(&read(log_of(common, &["230"]), "unit=ms")), ["230"]);
+    assert_unread(log_of(COMBINED, &["rt=250000"]), "", &["--unit"]);
+    let several = log_of(COMBINED, &["0.001 0.250 0.252"]);
+    assert_unread(&several, "", &["--value 6 for \"0.001\"", "--value 8 for \"0.252\""]);
+    assert_eq!(values(&read(&several, "value=8")), ["252"]);
+    assert_unread(log_of(COMBINED, &["3ms 250ms"]), "", &["--value 7 for \"250ms\""]);
+}
+
+#[test]
+fn a_format_that_gains_a_word_is_not_read_as_before() {
+    for (old, new, options) in [
+        ("0.250", "431 0.250", ""),
+        ("0.250", "0.001 0.250", ""),
+        ("0.250", "250000", ""),
+        ("250000", "443 250000", ""),
+        ("250", "443 250", "unit=ms"),
+        ("rt=0.250", "rt=250", ""),
+    ] {
+        let outcome = read(log_of(COMBINED, &[old, old, new, &format!("{old} \"more\"")]), options);
+        assert_eq!(values(&outcome), ["250"; 3], "{new}");
+        assert_refused(&outcome, &["3 invalid_row: the line has not the form"]);
+    }
+}
