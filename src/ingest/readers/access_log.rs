@@ -391,8 +391,7 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
     let unit =
         value.as_ref().and_then(|(_, part, unit)| unit.filter(|_| *name != APACHE || are_microseconds(&entries, part)));
     let parts = parts(words, apps, value.as_ref().map(|(name, part, _)| (name.clone(), part.clone())));
-    let column =
-        |(name, part): &(String, Part)| Column { name: name.clone(), sample: text(&words.part(part)).into_owned() };
+    let column = |(name, part): &(String, Part)| Column::new(name.clone(), text(&words.part(part)).into_owned());
     let columns: Vec<Column> = parts.iter().map(column).collect();
     let app = [apps.first().map_or("section", |(name, _)| name)];
     let tool = tool(name, &[], &app, ["time", value.as_ref().map_or("", |(name, ..)| name)], unit);

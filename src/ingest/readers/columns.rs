@@ -4,7 +4,7 @@ use super::mapping::{Mapping, Unit};
 use super::number::without_unit;
 use super::rules::{APP, CLOCK, KIND, TIME, VALUE, shown};
 use super::time::looks_like_time;
-use super::tools::{APP_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES};
+use super::tools::{APP_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
@@ -15,6 +15,15 @@ pub struct Column {
     pub name: String,
     /// One of its values; empty if none was seen.
     pub sample: String,
+    /// How many of the first records have it; 0 where all have the same fields.
+    pub records: usize,
+}
+
+impl Column {
+    /// A field that all records have.
+    pub fn new(name: String, sample: String) -> Column {
+        Column { name, sample, records: 0 }
+    }
 }
 
 /// The fields that events are made of.
@@ -30,6 +39,8 @@ pub struct Choice {
     pub unit: Option<Unit>,
     /// See [`Tool::only`].
     pub kinds: &'static [&'static str],
+    /// Whether the response time was chosen by a part of its name alone.
+    pub is_vague: bool,
 }
 
 /// What people call an input, and why its fields cannot be chosen.
@@ -55,6 +66,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
         (None, None) => fields.time(&chosen),
     };
     chosen[VALUE] = chosen[VALUE].or(tool.and_then(|tool| of_tool(tool.value))).or_else(|| fields.value(&chosen));
+    let vague = fields.vague_value(&chosen).filter(|_| chosen[VALUE].is_none());
+    chosen[VALUE] = chosen[VALUE].or(vague);
     if mapping.fixed_app.is_none() {
         let of_tool = tool.and_then(|tool| tool.app.iter().find_map(|name| of_tool(name)));
         chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
@@ -68,7 +81,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
         return Err(format!("nothing says in which unit {} is, such as {sample}: give {option}", names[VALUE]));
     }
     let kinds = tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds);
-    Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds })
+    Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds, is_vague: vague.is_some() })
 }
 
 fn fit_name(name: &str) -> String {
@@ -86,7 +99,7 @@ struct Key {
 
 impl Key {
     fn of(name: &str) -> Key {
-        let (whole, unit) = stem(name);
+        let (whole, unit) = stem(WRAPPERS.iter().find_map(|wrapper| name.strip_prefix(wrapper)).unwrap_or(name));
         Key { whole, last: stem(name.rsplit('.').next().unwrap_or(name)).0, unit }
     }
 }
@@ -155,14 +168,18 @@ impl Fields<'_> {
         (0..self.columns.len()).filter(|column| !chosen.contains(&Some(*column)))
     }
 
-    /// The free column with the likeliest of these names.
+    /// The free column with the likeliest of these names. One that few records have comes last, like that of a line at a program's
+    /// start; one within another comes after the record's own, like `db.duration`.
     fn likeliest(&self, names: &[&str], chosen: &Chosen, fits: impl Fn(usize) -> bool) -> Option<usize> {
         let rank = |column: usize| {
             let Key { whole, last, unit } = &self.keys[column];
-            let place = names.iter().position(|name| name == whole || name == last)?;
-            Some((place, names[place] != whole, unit.is_none(), column))
+            let place = |key: &str| names.iter().position(|name| *name == key);
+            Some((place(whole).is_none(), place(whole).or_else(|| place(last))?, unit.is_none(), column))
         };
-        self.free(chosen).filter_map(rank).filter(|(.., column)| fits(*column)).min().map(|(.., column)| column)
+        let ranked: Vec<_> = self.free(chosen).filter_map(rank).filter(|(.., column)| fits(*column)).collect();
+        let most = ranked.iter().map(|(.., column)| self.columns[*column].records).max()?;
+        let common = ranked.into_iter().filter(|(.., column)| 2 * self.columns[*column].records > most || most == 0);
+        common.min().map(|(.., column)| column)
     }
 
     fn time(&self, chosen: &Chosen) -> (Option<usize>, Option<usize>) {
@@ -185,14 +202,21 @@ impl Fields<'_> {
     }
 
     fn value(&self, chosen: &Chosen) -> Option<usize> {
-        let is_no_clock = |column: usize| !self.columns[column].sample.contains(':');
+        self.likeliest(VALUE_NAMES, chosen, |column| !self.columns[column].sample.contains(':'))
+    }
+
+    /// The only column with a unit, if its name has a word for a response time, or nothing else: `timeout_ms` has a unit, too.
+    fn vague_value(&self, chosen: &Chosen) -> Option<usize> {
         let has_unit = |column: &usize| {
-            let Column { name, sample } = &self.columns[*column];
+            let Column { name, sample, .. } = &self.columns[*column];
             self.keys[*column].unit.is_some()
                 && !name.starts_with(|first: char| first.is_ascii_digit())
                 && !looks_like_time(sample)
         };
-        self.likeliest(VALUE_NAMES, chosen, is_no_clock).or_else(|| only(self.free(chosen).filter(has_unit)))
+        only(self.free(chosen).filter(has_unit)).filter(|column| {
+            let name = &self.keys[*column].whole;
+            name.is_empty() || (VALUE_WORDS.iter().any(|word| name.contains(word)) && !name.contains("timeout"))
+        })
     }
 
     fn app(&self, chosen: &Chosen) -> Option<usize> {

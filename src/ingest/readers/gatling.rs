@@ -15,7 +15,7 @@ const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", 
 /// The fields of a log of lines; `None` if none of these lines is a request of Gatling.
 pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
     let fields = lines.find_map(|line| fields(line).ok()?)?;
-    let column = |(name, cell): (&str, Cell<'_>)| Column { name: name.to_owned(), sample: text(&cell).into_owned() };
+    let column = |(name, cell): (&str, Cell<'_>)| Column::new(name.to_owned(), text(&cell).into_owned());
     Some(FIELDS.into_iter().zip(fields).map(column).collect())
 }
 

@@ -88,10 +88,15 @@ pub fn columns<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>>
     let mut add = |path: &str, value: &str| match numbers.get(path) {
         None if columns.len() < COLUMNS_MAX => {
             numbers.insert(path.to_owned(), columns.len());
-            columns.push(Column { name: path.to_owned(), sample: scalar(value).into_owned() });
+            columns.push(Column { name: path.to_owned(), sample: scalar(value).into_owned(), records: 1 });
         }
-        Some(&number) if columns[number].sample.is_empty() => columns[number].sample = scalar(value).into_owned(),
-        _ => {}
+        Some(&number) => {
+            columns[number].records += 1;
+            if columns[number].sample.is_empty() {
+                columns[number].sample = scalar(value).into_owned();
+            }
+        }
+        None => {}
     };
     let objects = lines.filter_map(|line| std::str::from_utf8(line).ok()).filter(|line| leaves(line, "", 1, &mut add));
     (objects.count() > 0).then_some(columns)

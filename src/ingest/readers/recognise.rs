@@ -6,7 +6,7 @@ use super::json_values::JsonValues;
 use super::layout::{Layout, Shape, lines};
 use super::mapping::Mapping;
 use super::objects::{self, Objects};
-use super::rules::shown;
+use super::rules::{VALUE, shown};
 use super::stage::{Stage, Staged};
 use super::table::{self, HEADER_LINES_MAX};
 use super::{access_log, gatling, jmeter_xml, otlp, stranger};
@@ -58,6 +58,8 @@ pub struct Plan {
     pub name: String,
     /// Whether the head has an event. If not, more of a live input may lead to another plan.
     pub has_event: bool,
+    /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
+    pub vague: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -278,7 +280,7 @@ impl<'a> Head<'a> {
 
     fn usual(&self, name: &str) -> Plan {
         let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
-        Plan { steps: self.steps.clone(), layout: Layout::default(), name: name.to_owned(), has_event }
+        Plan { steps: self.steps.clone(), layout: Layout::default(), name: name.to_owned(), has_event, vague: None }
     }
 
     /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
@@ -351,12 +353,14 @@ impl<'a> Head<'a> {
     }
 
     fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, Unread> {
+        let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
         let layout = Layout::new(shape, choice, self.mapping, self.whole_lines());
         self.tried(Plan {
             steps: self.steps.clone(),
             layout,
             name: choice.tool.unwrap_or(name).to_owned(),
             has_event: false,
+            vague,
         })
     }
 

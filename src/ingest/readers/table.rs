@@ -258,7 +258,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
         return None;
     }
     let (mut columns, mut rows) =
-        (names.into_iter().map(|name| Column { name, sample: String::new() }).collect::<Vec<_>>(), 0);
+        (names.into_iter().map(|name| Column::new(name, String::new())).collect::<Vec<_>>(), 0);
     for row in lines[top..].iter().take(SAMPLED_ROWS).map(|row| cells_of(row, separator)) {
         if row.get(columns.len()..).is_some_and(|more| more.iter().all(String::is_empty)) {
             rows += 1;

@@ -125,3 +125,29 @@ pub const VALUE_NAMES: &[&str] = &[
     "time",
     "value",
 ];
+
+/// Parts of other names of a response time, also in the languages of spreadsheets.
+pub const VALUE_WORDS: &[&str] = &[
+    "respons",
+    "duration",
+    "latenc",
+    "elapsed",
+    "took",
+    "totaltime",
+    "antwort",
+    "dauer",
+    "latenz",
+    "réponse",
+    "reponse",
+    "durée",
+    "duree",
+    "respuesta",
+    "resposta",
+    "risposta",
+    "duraci",
+    "duraç",
+    "durata",
+];
+
+/// Objects in which agents put the fields of a record itself.
+pub const WRAPPERS: &[&str] = &["fields.", "tags.", "labels.", "attributes.", "data."];

@@ -130,3 +130,23 @@ fn samples_of_jmeter_are_read_whatever_stands_between_them() {
     assert_events(xml, "", &["Café & a>b 2026-12-22T20:15:03.123Z 120", "part 2026-12-22T20:15:03.223Z 20"]);
     assert_refused(&read(&xml[..xml.find("lb='part'").unwrap()], ""), &["2 invalid_json"]);
 }
+
+#[test]
+fn a_field_is_not_the_response_time_for_having_a_unit_or_standing_within_another() {
+    let line = |fields: &str| format!("{{\"time\":1797970503,{fields}}}\n");
+    for name in ["pause_ms", "timeout_ms", "response_timeout_ms", "startup_ms"] {
+        assert_unread(line(&format!(r#""name":"a","{name}":3"#)), "", &["the response time", "--value", name]);
+    }
+    assert_unread("app,timestamp,timeout_ms,dauer\na,1797970503,30000,12\n", "", &["--value"]);
+    for fields in [
+        r#""service":"a","db":{"duration_ms":5},"took_ms":100"#,
+        r#""upstream":{"service":"db"},"route":"a","took_ms":100"#,
+        r#""name":"tail","tags":{"service":"a"},"fields":{"took_ms":100}"#,
+        r#""service":"a","server_latency_ms":100"#,
+    ] {
+        assert_eq!(events(line(fields), ""), ["a 2026-12-22T20:15:03.000Z 100"], "{fields}");
+    }
+    let outcome =
+        read(line(r#""service":"a","elapsed_ms":9000"#) + &line(r#""service":"a","took_ms":1"#).repeat(2), "");
+    assert_eq!(outcome.events, ["a 2026-12-22T20:15:03.000Z 1"; 2]);
+}
