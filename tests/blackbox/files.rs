@@ -185,3 +185,16 @@ fn the_urls_of_the_manual_take_what_agents_send() {
         assert!(hours(&cluster.nodes[0]).contains(&format!("{agent} 2026-03-01T10 1 250")), "{answer:?}");
     }
 }
+
+#[test]
+fn rejected_lines_are_read_with_what_the_whole_file_has_shown() {
+    let cluster = single(&[]);
+    let (node, path) = (&cluster.nodes[0], |name: &str| cluster.directory.path().join(name).display().to_string());
+    let (file, rejected) = (path("export.tsv"), path("rejected.tsv"));
+    std::fs::write(&file, "app\ttime\tduration_ms\na\t13/02/2026 10:00\t12,5\n\t01/03/2026 10:00\t2.500\n").unwrap();
+    let (_, told) = run(node, &["send", &file, "--rejected-lines", &rejected, "--timezone", "UTC"]);
+    std::fs::write(&rejected, std::fs::read_to_string(&rejected).unwrap().replace("\n\t", "\nb\t")).unwrap();
+    let advised: Vec<&str> = told.lines().last().unwrap().split_whitespace().skip(1).collect();
+    assert!(hourmark(&advised).status.success(), "{told}");
+    assert_eq!(hours(node), ["a 2026-02-13T10 1 12.5", "b 2026-03-01T10 1 2500"]);
+}

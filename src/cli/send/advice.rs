@@ -22,8 +22,8 @@ pub struct Run<'a> {
     pub totals: &'a Totals,
     /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
     pub refused: Option<String>,
-    /// The file of `--rejected-lines`.
-    pub as_they_were: Option<&'a Path>,
+    /// The file of `--rejected-lines`, and the flags with which it is read like the whole input.
+    pub as_they_were: Option<(&'a Path, String)>,
     /// Whether the clock or the retention has refused a line.
     pub is_any_refused_for_time: bool,
 }
@@ -55,10 +55,9 @@ impl Run<'_> {
         let warning = "Sending all of it after a change would count the other lines twice.";
         advice.extend(match (&self.refused, &self.same_requests) {
             _ if rejected == 0 => None,
-            _ if let Some(path) = self.as_they_were => Some(format!(
-                "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{}",
+            _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
+                "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{flags}",
                 quoted(&path.to_string_lossy()),
-                self.flags
             )),
             _ if counted == 0 && !is_partial => self.file.map(|_| format!("Once the cause is mended:\n  {send} --again")),
             (Some(lines), _) => Some(format!(

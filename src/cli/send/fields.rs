@@ -2,7 +2,7 @@
 
 use crate::cli::process::quoted;
 use hourmark::domain::AppId;
-use hourmark::ingest::readers::{DateOrder, DecimalMark, Mapping, Unit, Voice};
+use hourmark::ingest::readers::{DateOrder, DecimalMark, Layout, Mapping, Unit, Voice};
 use hourmark::zone::Zone;
 
 /// What is not given is found in the input, or asked for.
@@ -46,6 +46,12 @@ impl Fields {
     pub fn mapping(&self) -> Mapping {
         let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
         Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: Voice::Flags }
+    }
+
+    /// These, and what the input has shown of its dates and numbers.
+    pub fn with_learned(&self, layout: &Layout) -> Fields {
+        let (date_order, decimal) = layout.spelling();
+        Fields { date_order: self.date_order.or(date_order), decimal: self.decimal.or(decimal), ..self.clone() }
     }
 
     /// What another command needs to read the input alike, with a blank before it.

@@ -307,7 +307,7 @@ impl Run<'_> {
 
     async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
         let (arguments, name, file) = (self.arguments, input::name_of(Some(path)), input.length.map(|_| path));
-        let is_mapped = !input.plan.layout.is_usual();
+        let (is_mapped, learned) = (!input.plan.layout.is_usual(), arguments.fields.with_learned(&input.plan.layout));
         if is_mapped && arguments.body_bytes > encode::LINES_BYTES_MAX {
             let max = format_bytes(encode::LINES_BYTES_MAX);
             return Err(Failure::new(
@@ -340,7 +340,7 @@ impl Run<'_> {
         if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
             self.advice.push(format!("{name} has no requests in it."));
         }
-        self.advise(file, &flow, &ledger);
+        self.advise(file, &flow, &ledger, &learned);
         if let Some(producer) = whole.filter(|whole| *whole != sender.producer && ledger.totals.accepted > 0) {
             // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
             // A refusal means that it is used already.
@@ -349,7 +349,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger) {
+    fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger, learned: &Fields) {
         let arguments = self.arguments;
         let in_file = arguments.rejects.as_ref().filter(|_| arguments.files.len() < 2);
         let in_file = in_file.map(|path| quoted(&format!("@{}", path.display())));
@@ -362,7 +362,10 @@ impl Run<'_> {
             is_resumed: arguments.resume_at > 0,
             totals: &ledger.totals,
             refused: refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
-            as_they_were: arguments.rejected_lines.as_deref(),
+            as_they_were: arguments
+                .rejected_lines
+                .as_deref()
+                .map(|path| (path, learned.flags() + &arguments.connection.flags())),
             is_any_refused_for_time: self.report.is_any_refused_for_time(),
         };
         self.advice.extend(run.advice());

@@ -4,7 +4,8 @@ use super::access_log::AccessLog;
 use super::columns::Choice;
 use super::encoding::text;
 use super::gatling;
-use super::mapping::Mapping;
+use super::mapping::{DateOrder, DecimalMark, Mapping};
+use super::number::Marks;
 use super::objects::Objects;
 use super::quoted_lines::{BREAK, QuotedLines};
 use super::rules::{APP, Cells, Flaw, KIND, Rules, shown};
@@ -107,7 +108,7 @@ impl Layout {
         }
         let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
         let records: Vec<Cells<'_>> = learned.filter_map(|(_, line)| shape.cells(line).ok()?).collect();
-        rules.learn(&records, table.map(|table| table.separator));
+        rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
         Layout(Some(Box::new(Mapped { shape, rules })))
     }
 
@@ -119,6 +120,12 @@ impl Layout {
     /// Where the parts of events come from, in words; `None` for the usual lines.
     pub(super) fn describe(&self) -> Option<String> {
         self.0.as_ref().map(|mapped| mapped.rules.describe())
+    }
+
+    /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
+    pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
+        let Some(Mapped { rules, .. }) = self.0.as_deref() else { return (None, None) };
+        (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
     }
 
     /// Whether events are made of this column of a table, counted from 0.

@@ -71,7 +71,7 @@ impl Rules {
         }
     }
 
-    /// Takes from the first records what the user has not said: the order in dates, the decimal mark. `separator`: that of a table.
+    /// Takes from the first records what the user has not said: the order in dates, the decimal mark. `separator`: that of CSV.
     pub fn learn(&mut self, records: &[Cells<'_>], separator: Option<u8>) {
         let times = records
             .iter()
@@ -81,14 +81,12 @@ impl Rules {
         if self.marks != Marks::PointAssumed {
             return;
         }
-        let values = || records.iter().map(|cells| &cells[VALUE]);
-        let has_whole_numbers = || values().any(|value| !value.is_empty() && value.iter().all(u8::is_ascii_digit));
-        self.marks = match (all_alike(values().filter_map(|value| number::shown_mark(&text(value)))), separator) {
+        let values = records.iter().map(|cells| &cells[VALUE]);
+        self.marks = match (all_alike(values.filter_map(|value| number::shown_mark(&text(value)))), separator) {
             (Some(Some(mark)), _) => Marks::Known(mark),
-            // Spreadsheets separate by semicolons where the comma is the decimal mark.
-            (Some(None), _) | (None, Some(b';')) => Marks::Unknown,
-            // 980 beside 1.020.
-            (None, Some(b'\t' | b'|')) if has_whole_numbers() => Marks::Unknown,
+            // Spreadsheets write these also where the comma is the decimal mark. The first rows of a pipe, or a file of rejected ones,
+            // may have 1.020 alone.
+            (Some(None), _) | (None, Some(b';' | b'\t' | b'|')) => Marks::Unknown,
             (None, _) => Marks::PointAssumed,
         };
     }

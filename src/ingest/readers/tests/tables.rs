@@ -50,6 +50,9 @@ fn what_could_be_two_things_is_a_question() {
     assert_unread(table("1,79797E+12", "1"), "", &["last digits"]);
     assert_unread(table("1797970503", "1.234"), "", &["\"1.234\"", "thousands", "--decimal"]);
     assert_eq!(events(table("1797970503", "1.234"), "decimal=comma"), ["a 2026-12-22T20:15:03.000Z 1234"]);
+    for separator in ["\t", "|"] {
+        assert_unread(table("1797970503", "1.020").replace(';', separator), "", &["thousands", "--decimal"]);
+    }
     assert_unread("app,time,latency\na,1797970503,5\n", "", &["unit latency", "--unit"]);
     assert_unread("time,latency_ms\n1797970503,5\n", "", &["the app", "--fixed-app"]);
     assert_unread("app,time,rt_ms,rt_ms\na,1797970503,5,6\n", "", &["several columns"]);
@@ -116,6 +119,6 @@ fn tools_are_known_by_their_columns() {
     assert_events(k6, "", &["cart 2026-12-22T20:15:03.000Z 12.75"]);
     let iis = "#Software: IIS\n#Fields: date time s-ip cs-uri-stem sc-status time-taken\n2026-12-22 20:15:03 192.0.2.1 /cart 200 46\n#Date: x\n";
     assert_events(iis, "", &["/cart 2026-12-22T20:15:03.000Z 46"]);
-    let cloud_front = "#Version: 1.0\n#Fields: date time x-edge-location x-host-header time-taken\n2026-12-22\t20:15:03\tFRA\tshop.example\t0.046\n";
-    assert_events(cloud_front, "", &["shop.example 2026-12-22T20:15:03.000Z 46"]);
+    let cloud_front = "#Version: 1.0\n#Fields: date time x-edge-location x-host-header time-taken\n2026-12-22\t20:15:03\tFRA\tshop.example\t1.046\n";
+    assert_events(cloud_front, "", &["shop.example 2026-12-22T20:15:03.000Z 1046"]);
 }
