@@ -84,6 +84,12 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
     Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds, is_vague: vague.is_some() })
 }
 
+/// Whether headers have such a name.
+pub fn is_usual_name(name: &str) -> bool {
+    let Key { whole, unit, .. } = Key::of(name);
+    unit.is_some() || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
+}
+
 fn fit_name(name: &str) -> String {
     let shown = shown(name);
     shown[1..shown.len() - 1].to_owned()

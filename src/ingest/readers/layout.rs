@@ -7,7 +7,8 @@ use super::gatling;
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use super::number::Marks;
 use super::objects::Objects;
-use super::quoted_lines::{BREAK, QuotedLines};
+use super::quoted_lines::BREAK;
+use super::rows::Rows;
 use super::rules::{APP, Cells, Flaw, KIND, Rules, shown};
 use super::table::Table;
 use crate::domain::{AppId, EventTime, ResponseTime, TimeLimits};
@@ -107,6 +108,7 @@ impl Layout {
             rules.times.zone.get_or_insert_with(Zone::utc);
         }
         let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
+        let learned = learned.take_while(|(_, line)| table.is_none_or(|table| !table.is_other_header(line)));
         let records: Vec<Cells<'_>> = learned.filter_map(|(_, line)| shape.cells(line).ok()?).collect();
         rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
         Layout(Some(Box::new(Mapped { shape, rules })))
@@ -140,11 +142,14 @@ impl Layout {
         }
     }
 
-    /// The stage that rows need whose cells have line breaks.
-    pub(super) fn quoted_lines(&self) -> Option<QuotedLines> {
-        self.table()
-            .filter(|table| !table.is_w3c)
-            .map(|table| QuotedLines { separator: table.separator, width: table.width })
+    /// The stage that the rows of a table need.
+    pub(super) fn rows(&self) -> Option<Rows> {
+        self.table().map(Rows::new)
+    }
+
+    /// Whether the lines are those of a table, whose header says what they mean.
+    pub fn is_table(&self) -> bool {
+        self.table().is_some()
     }
 
     /// The line that a file of some of these lines must begin with.
@@ -154,7 +159,7 @@ impl Layout {
 
     /// A line as it was in the input.
     pub fn as_written(&self, line: &[u8]) -> Vec<u8> {
-        let has_breaks = self.quoted_lines().is_some();
+        let has_breaks = self.table().is_some_and(|table| !table.is_w3c);
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
     }
 

@@ -3,7 +3,7 @@
 //! ```text
 //!  head ─▶ recognise ─▶ Plan: stages and a Layout
 //!
-//!  bytes ─▶ stages: UTF-16, line ends, JSON values, OTLP, XML, Gatling, quoted line breaks ─▶ one record a line
+//!  bytes ─▶ stages: UTF-16, line ends, JSON values, OTLP, XML, Gatling, rows of a table ─▶ one record a line
 //!  lines ─▶ Layout: table, objects, access log, Gatling ─▶ cells ─▶ Rules: app, time, number ─▶ events
 //! ```
 //!
@@ -26,6 +26,7 @@ mod objects;
 mod otlp;
 mod quoted_lines;
 mod recognise;
+mod rows;
 mod rules;
 mod stage;
 mod stranger;
@@ -37,7 +38,8 @@ mod tools;
 
 pub use layout::{Encoded, Layout};
 pub use mapping::{DateOrder, DecimalMark, Mapping, Unit, Voice};
-pub use recognise::{HEAD_BYTES, Plan, Unread, has_own_names, recognise, recognise_lines};
+pub use recognise::{HEAD_BYTES, Plan, Records, Unread, has_own_names, recognise, recognise_lines};
+pub use rows::ColumnsChange;
 pub(super) use rules::explain_time;
 pub use stage::HELD_BYTES_MAX;
 pub use stranger::{PARQUET_MAGIC, compression_of};

@@ -9,7 +9,7 @@ use std::io;
 /// What stands for a line break within a cell.
 pub const BREAK: u8 = 0x1E;
 
-/// Lines of one row. After a quote that is never closed, live input waits for so many.
+/// Lines of one row. After a quote that is never closed, so many are held back.
 const LINES_MAX: usize = 1000;
 
 /// The stage.

@@ -62,6 +62,17 @@ pub struct Plan {
     pub vague: Option<String>,
 }
 
+/// The whole records at the start of some lines.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// One a line.
+    pub lines: Vec<u8>,
+    /// The bytes that they take in the input.
+    pub used: usize,
+    /// Whether a header with other columns follows them.
+    pub is_before_header: bool,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Utf16(Utf16),
@@ -88,8 +99,8 @@ impl Step {
 impl Plan {
     /// The input, from its first byte, as one record a line.
     pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
-        let quoted_lines = self.layout.quoted_lines().map(|stage| Box::new(stage) as Box<dyn Stage>);
-        let stages = self.steps.iter().map(|step| step.stage()).chain(quoted_lines);
+        let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
+        let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
         stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
     }
 
@@ -98,12 +109,16 @@ impl Plan {
         self.steps.is_empty()
     }
 
-    /// For an input that [is by lines](Plan::is_by_lines): the whole records at the start of `lines`, and how many bytes they take there.
-    pub fn records(&self, lines: &[u8], is_end: bool) -> (Vec<u8>, usize) {
-        let mut records = Vec::new();
-        match self.layout.quoted_lines().and_then(|mut stage| stage.step(lines, is_end, &mut records).ok()) {
-            Some(used) => (records, used),
-            None => (lines.to_vec(), lines.len()),
+    /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
+    pub fn records(&self, input: &[u8], is_end: bool) -> Records {
+        let mut lines = Vec::new();
+        match self.layout.rows().map(|mut stage| stage.step(input, is_end, &mut lines)) {
+            Some(Ok(used)) => Records { lines, used, is_before_header: false },
+            Some(Err(_)) => {
+                let ends = memchr::memchr_iter(b'\n', input).take(memchr::memchr_iter(b'\n', &lines).count());
+                Records { used: ends.last().map_or(0, |end| end + 1), lines, is_before_header: true }
+            }
+            None => Records { lines: input.to_vec(), used: input.len(), is_before_header: false },
         }
     }
 
@@ -366,7 +381,8 @@ impl<'a> Head<'a> {
 
     /// The plan, unless it refuses lines of the head and finds no event in it.
     fn tried(&self, mut plan: Plan) -> Result<Plan, Unread> {
-        let (records, _) = plan.records(self.whole_lines(), self.is_whole);
+        // As if it ended here: an open quote in the first row must not hide the events below it.
+        let records = plan.records(self.whole_lines(), true).lines;
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
         plan.has_event = start.is_some_and(|start| plan.layout.encode(start).events > 0);

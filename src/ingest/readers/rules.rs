@@ -155,7 +155,8 @@ impl Rules {
     }
 }
 
-fn time_of<'a>(cells: &'a Cells<'_>) -> Cow<'a, [u8]> {
+/// The time of a record, also if it has two cells for it.
+pub fn time_of<'a>(cells: &'a Cells<'_>) -> Cow<'a, [u8]> {
     match &cells[CLOCK][..] {
         [] => Cow::Borrowed(&cells[TIME]),
         clock => Cow::Owned([&cells[TIME][..], b" ", clock].concat()),

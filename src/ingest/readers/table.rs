@@ -3,12 +3,14 @@
 //! Rows are split here, and not by a library for CSV: those take a stray quote for the start of a cell of many lines, which swallows the
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
-use super::columns::{COLUMNS_MAX, Choice, Column, Unclear, choose, tool_of};
+use super::columns::{COLUMNS_MAX, Choice, Column, Unclear, choose, is_usual_name, tool_of};
 use super::encoding::text;
 use super::mapping::Mapping;
-use super::rules::{Cell, Cells, Flaw, TIME};
+use super::rules::{Cell, Cells, Flaw, TIME, VALUE, shown, time_of};
 use super::time::looks_like_time;
 use crate::ingest::Reason;
+use crate::ingest::ndjson::LINE_BYTES_MAX;
+use crate::ingest::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -34,6 +36,7 @@ pub struct Table {
     /// The header and the lines above it.
     pub top: Vec<Vec<u8>>,
     pub is_w3c: bool,
+    names: Vec<String>,
     /// For each column up to the last one that is used, the places of the cells that it fills, a bit for each.
     places: Vec<u8>,
 }
@@ -165,9 +168,48 @@ impl Table {
 
     /// Whether a line that is no event is a title, the header once more, or a comment.
     pub fn is_no_row(&self, line: &[u8]) -> bool {
-        let is_comment =
-            line.starts_with(b"# ") || (self.is_w3c && line.starts_with(b"#") && !line.starts_with(W3C_HEADER));
+        let is_comment = line.starts_with(b"# ") || (self.is_w3c && line.starts_with(b"#"));
         is_comment || self.top.iter().any(|above| above == line)
+    }
+
+    /// Whether a line is a header below which rows have other columns than this table's.
+    #[inline]
+    pub fn is_other_header(&self, line: &[u8]) -> bool {
+        // Every line passes here on one thread. Most rows show the digits of their time early, and these are counted without a branch.
+        let digits =
+            line.first_chunk::<32>().map(|start| start.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>());
+        let has_number = || line.windows(2).any(|pair| pair[1].is_ascii_digit() && !pair[0].is_ascii_alphanumeric());
+        digits.is_none_or(|digits| digits < 6) && !has_number() && self.names_other_columns(line)
+    }
+
+    #[cold]
+    fn names_other_columns(&self, line: &[u8]) -> bool {
+        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii_end();
+        let differ = |names: &[String]| {
+            let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+            width != self.width || (0..width).any(|column| self.uses(column) && names[column] != self.names[column])
+        };
+        if line.len() > LINE_BYTES_MAX || self.top.iter().any(|above| above.trim_ascii_end() == line) {
+            return false;
+        }
+        if let Some(names) = line.strip_prefix(W3C_HEADER) {
+            return differ(&cells_of(names.trim_ascii(), b' '));
+        }
+        !self.is_no_row(line)
+            && SEPARATORS.into_iter().any(|separator| {
+                let names = cells_of(line, separator);
+                let known =
+                    names.iter().filter(|name| !name.is_empty() && (self.names.contains(name) || is_usual_name(name)));
+                known.count() >= 2 && (separator != self.separator || differ(&names))
+            })
+    }
+
+    /// Whether a line above the header would pass for a row, like one below an earlier header.
+    fn has_row_above(&self) -> bool {
+        let is_row = |cells: Cells<'_>| {
+            looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
+        };
+        self.top.iter().any(|line| self.cells(line).ok().flatten().is_some_and(is_row))
     }
 
     /// Whether events are made of this column.
@@ -213,6 +255,13 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
                 table.places = vec![0; choice.columns.iter().flatten().max().map_or(0, |last| last + 1)];
                 for (place, column) in choice.columns.iter().enumerate() {
                     column.iter().for_each(|column| table.places[*column] |= 1 << place);
+                }
+                if table.has_row_above() {
+                    let header = shown(&text(table.top.last()?));
+                    return Some(Err((
+                        table.name(),
+                        format!("the columns change at the line {header}: send the lines from there on apart"),
+                    )));
                 }
                 return Some(Ok((table, choice)));
             }
@@ -272,7 +321,8 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
         }
     }
     let top = lines[..top].iter().map(|line| line.to_vec()).collect();
-    let table = Table { separator, width: columns.len(), top, is_w3c: w3c.is_some(), places: Vec::new() };
+    let names = columns.iter().map(|column| column.name.clone()).collect();
+    let table = Table { names, separator, width: columns.len(), top, is_w3c: w3c.is_some(), places: Vec::new() };
     Some(Candidate { table, columns, rows })
 }
 

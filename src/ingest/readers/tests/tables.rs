@@ -1,6 +1,7 @@
 //! CSV as programs and spreadsheets save it.
 
 use super::*;
+use std::io::ErrorKind;
 
 const BOTH: [&str; 2] = ["Café, Menü 2026-12-22T20:15:03.000Z 12.75", "shop 2026-12-22T20:15:04.000Z 1234"];
 const HEADER: &str = "app,time,latency_ms,note\n";
@@ -121,4 +122,50 @@ fn tools_are_known_by_their_columns() {
     assert_events(iis, "", &["/cart 2026-12-22T20:15:03.000Z 46"]);
     let cloud_front = "#Version: 1.0\n#Fields: date time x-edge-location x-host-header time-taken\n2026-12-22\t20:15:03\tFRA\tshop.example\t1.046\n";
     assert_events(cloud_front, "", &["shop.example 2026-12-22T20:15:03.000Z 1046"]);
+}
+
+/// The lines of a table up to the first error, and that error.
+fn lines_until_error(text: &str, source: impl Read + Send) -> (String, std::io::Error) {
+    let (plan, mut lines) = (recognise(text.as_bytes(), false, &mapping("")).unwrap(), Vec::new());
+    let mut reader = plan.lines(text.as_bytes().chain(source));
+    let error = (0..100)
+        .map(|_| reader.read_to_end(&mut lines).unwrap_err())
+        .find(|error| error.kind() != ErrorKind::WouldBlock);
+    (String::from_utf8(lines).unwrap(), error.unwrap_or(ErrorKind::WouldBlock.into()))
+}
+
+struct Failing(ErrorKind);
+
+impl Read for Failing {
+    fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
+        Err(self.0.into())
+    }
+}
+
+#[test]
+fn rows_below_an_open_quote_are_not_held_back_by_a_pause_or_lost_at_a_stop() {
+    let whole = [HEADER, &row("a", "1", "\"cut"), &row("a", "2", "")].concat();
+    assert!(recognise(whole.as_bytes(), false, &mapping("")).unwrap().has_event);
+    for kind in [ErrorKind::WouldBlock, ErrorKind::Other] {
+        let (lines, error) = lines_until_error(&format!("{whole}a,17979"), Failing(kind));
+        assert_eq!((lines, error.kind()), (whole.clone(), kind));
+    }
+}
+
+#[test]
+fn a_table_ends_where_its_columns_change() {
+    let csv = [HEADER, &row("a", "1", "\"two\nlines\"")].concat();
+    let iis = "#Fields: date time s-ip cs-uri-stem time-taken\n2026-12-22 20:15:03 192.0.2.1 /cart 46\n#Date: x\n";
+    for (first, header) in [
+        (&csv[..], "app,time,latency_s,note"),
+        (&csv, "\u{feff}app,latency_ms,time,note\r"),
+        (&csv, "Service;Start;Took (s);p95"),
+        (iis, "#Fields: date time s-ip cs-uri-stem sc-bytes"),
+    ] {
+        let (lines, error) = lines_until_error(&format!("{first}{header}\n{}", row("a", "2", "")), std::io::empty());
+        assert_eq!((lines.lines().count(), ColumnsChange::of(&error).unwrap().line), (3, 4), "{header}");
+    }
+    let outcome = read(format!("{csv}{HEADER}Total,,,\ntime,n/a,n/a,\n{}", row("a", "2", "")), "");
+    assert_eq!((outcome.events.len(), outcome.refused.len()), (2, 2));
+    assert_unread(iis.replace("time-taken", "sc-bytes") + iis, "", &["the columns change"]);
 }
