@@ -157,3 +157,116 @@ fn a_log_counts_once_through_every_kind_of_rotation_and_kills() {
     assert_eq!(send.interrupt().0, Some(0));
     counted(&cluster.nodes[0], 101);
 }
+
+#[test]
+fn an_open_quote_holds_no_rows_back() {
+    let cluster = single(&[]);
+    let (node, log, open) = (&cluster.nodes[0], cluster.directory.path().join("app.log"), format!("a,{T},\"cut\n"));
+    let mut send = Send::start(&cluster, &[]);
+    send.write(&[HEADER, &open, &rows(0..2)].concat());
+    counted(node, 2);
+    send.write(&[open.clone(), rows(2..4)].concat());
+    let pipe = send.0.stdin.take().unwrap();
+    eventually("an empty pipe", || (rustix::io::ioctl_fionread(&pipe).unwrap() == 0).then_some(()));
+    send.interrupt();
+    counted(node, 4);
+
+    append(&log, &[HEADER, &rows(4..5), &open, &rows(5..7)].concat());
+    let send = Send::following(&cluster);
+    counted(node, 7);
+    append(&log, &[open.clone(), rows(7..9)].concat());
+    fs::rename(&log, log.with_extension("log.1")).unwrap();
+    append(&log, &[HEADER, &rows(9..10)].concat());
+    counted(node, 10);
+    append(&log, &[rows(10..11), open, rows(11..13)].concat());
+    send.interrupt();
+    counted(node, 13);
+}
+
+fn objects(numbers: Range<u64>) -> String {
+    numbers.map(|number| format!("{{\"service\":\"a\",\"time\":\"{T}\",\"took_ms\":{number}}}\n")).collect()
+}
+
+#[test]
+fn a_line_of_a_programs_start_does_not_decide_the_fields() {
+    let cluster = single(&[]);
+    let (node, log) = (&cluster.nodes[0], cluster.directory.path().join("app.log"));
+    let mut send = Send::start(&cluster, &[]);
+    send.write(&objects(3000..3001).replace("took", "startup_duration"));
+    eventually("a question", || send.told().contains("--value startup_duration_ms").then_some(()));
+    send.write(&objects(0..2));
+    counted(node, 2);
+    drop(send);
+
+    append(&log, &objects(2..4));
+    let mut send = Send::following(&cluster);
+    counted(node, 4);
+    for (end, is_restarted) in [(6, false), (8, true)] {
+        if is_restarted {
+            send.interrupt();
+            send = Send::following(&cluster);
+        }
+        fs::rename(&log, log.with_extension(format!("log.{end}"))).unwrap();
+        append(&log, &objects(9000..9001).replace("took", "elapsed"));
+        eventually("a refusal", || send.told().contains("took_ms is missing").then_some(()));
+        append(&log, &objects(end - 2..end));
+        counted(node, end);
+    }
+}
+
+#[test]
+fn a_followed_table_goes_by_its_latest_header() {
+    let cluster = single(&[]);
+    let (node, log) = (&cluster.nodes[0], cluster.directory.path().join("app.log"));
+    append(&log, &format!("{HEADER}{}app,time,latency_us\na,{T},2000\n", rows(0..2)));
+    let send = Send::following(&cluster);
+    counted(node, 3);
+    send.interrupt();
+    append(&log, &format!("a,{T},3000\n{HEADER}{}", rows(4..6)));
+    let _send = Send::following(&cluster);
+    counted(node, 6);
+}
+
+#[test]
+fn generations_are_found_behind_a_link_and_by_numbered_names_or_said_to_be_lost() {
+    let cluster = single(&[]);
+    let (node, real) = (&cluster.nodes[0], cluster.directory.path().join("real"));
+    let log = real.join("web.log");
+    fs::create_dir(&real).unwrap();
+    std::os::unix::fs::symlink("real/web.log", cluster.directory.path().join("app.log")).unwrap();
+    append(&log, &objects(0..2));
+    let send = Send::following(&cluster);
+    counted(node, 2);
+    send.interrupt();
+
+    append(&log, &objects(2..4));
+    fs::write(real.join("web.2.log.zst"), zstd::encode_all(File::open(&log).unwrap(), 1).unwrap()).unwrap();
+    append(&real.join("web.1.log"), &objects(4..6));
+    append(&real.join("web-2.log"), &objects(900..901));
+    fs::write(&log, objects(6..8)).unwrap();
+    let send = Send::following(&cluster);
+    counted(node, 8);
+    assert!(!send.interrupt().1.contains("not found"));
+
+    fs::write(&log, objects(8..9)).unwrap();
+    let send = Send::following(&cluster);
+    eventually("a warning", || send.told().contains("not found: if that has more than 2 lines").then_some(()));
+    counted(node, 9);
+}
+
+#[test]
+fn history_that_is_compressed_later_stays_history() {
+    let cluster = single(&[]);
+    let (node, path) = (&cluster.nodes[0], |name: &str| cluster.directory.path().join(name));
+    append(&path("app.log.1"), &objects(900..902));
+    append(&path("app.log"), &objects(0..2));
+    let send = Send::following(&cluster);
+    counted(node, 2);
+    fs::write(path("app.log.2.zst"), zstd::encode_all(File::open(path("app.log.1")).unwrap(), 1).unwrap()).unwrap();
+    fs::remove_file(path("app.log.1")).unwrap();
+    // Files are taken up in the order of their age, so this one counts after the other would have.
+    append(&path("app.log.3"), &objects(2..4));
+    counted(node, 4);
+    send.interrupt();
+    counted(node, 4);
+}

@@ -5,13 +5,13 @@ use super::parquet::Rows;
 use super::pipe::{Stop, is_stop};
 use super::source::Source;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::process::tell;
-use hourmark::ingest::readers::{HEAD_BYTES, PARQUET_MAGIC, Plan, Unread, recognise};
+use crate::cli::process::{quoted, tell};
+use hourmark::ingest::readers::{ColumnsChange, HEAD_BYTES, PARQUET_MAGIC, Plan, Unread, recognise};
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 /// Lines of a live input after which it is given up if none is an event. Programs print other lines when they start.
 pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
@@ -28,6 +28,21 @@ pub struct Input {
     pub position: Arc<AtomicU64>,
     /// The length of a regular file.
     pub length: Option<u64>,
+    /// Set once `lines` have ended early, at a header with other columns.
+    pub change: Arc<OnceLock<ColumnsChange>>,
+}
+
+/// Ends where the columns change, so that every command sees the same events before that.
+struct UntilChange(Box<dyn Read + Send>, Arc<OnceLock<ColumnsChange>>);
+
+impl Read for UntilChange {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).or_else(|error| {
+            let change = ColumnsChange::of(&error).ok_or(error)?;
+            self.1.get_or_init(|| change);
+            Ok(0)
+        })
+    }
 }
 
 /// What messages call an input.
@@ -35,15 +50,37 @@ pub fn name_of(path: Option<&Path>) -> String {
     path.filter(|path| *path != Path::new("-")).map_or("stdin".into(), |path| path.display().to_string())
 }
 
-/// The plan for an input, or the one message about it.
-pub fn plan_or_failure(recognised: Result<Plan, Unread>, name: &str, fields: &Fields) -> Result<Plan, Failure> {
+/// The plan for an input, or the one message about it. `has_more`: it is text that goes on after the lines that were judged.
+pub fn plan_or_failure(
+    recognised: Result<Plan, Unread>,
+    name: &str,
+    fields: &Fields,
+    has_more: bool,
+) -> Result<Plan, Failure> {
     match recognised {
         Ok(plan) => Ok(plan),
         Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
         Err(Unread { message, plan }) => {
-            let hint = if plan.is_some() { "\nIf later lines are better, --keep-going reads on." } else { "" };
+            let hint = match plan {
+                Some(_) => "\nIf later lines are better, --keep-going reads on.",
+                None if has_more => "\nIf NDJSON follows these first lines, --keep-going reads on to it.",
+                None => "",
+            };
             Err(Failure::new(Exit::Failed, format!("{name} is not read: {message}{hint}")))
         }
+    }
+}
+
+/// Why a live input of so many lines is not read yet, if that is worth saying.
+pub fn waiting(recognised: &Result<Plan, Unread>, name: &str, lines: usize) -> Option<String> {
+    match recognised {
+        Ok(plan) => plan.vague.as_ref().map(|field| {
+            format!(
+                "waiting for more lines of {name} to show the response time; if it is {field}, give --value {}",
+                quoted(field)
+            )
+        }),
+        Err(unread) => (lines > 1).then(|| format!("waiting for an event in {name}; so far {unread}")),
     }
 }
 
@@ -63,17 +100,20 @@ impl Input {
             };
             let (rows, recognised) = rows.and_then(|rows| rows.recognise(&fields.mapping())).map_err(failed)?;
             let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
-            (lines, plan_or_failure(recognised, &name, fields)?)
+            (lines, plan_or_failure(recognised, &name, fields, false)?)
         } else {
-            let plan = plan_or_failure(recognised, &name, fields)?;
+            let is_cut = head.len() == HEAD_BYTES
+                || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
+            let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
             (plan.lines(Cursor::new(head).chain(reader)), plan)
         };
         plan.describe().into_iter().for_each(|what| tell(format_args!("reading {name} as {what}")));
-        Ok(Input { lines, plan, position, length })
+        let change = Arc::<OnceLock<ColumnsChange>>::default();
+        Ok(Input { lines: Box::new(UntilChange(lines, change.clone())), plan, position, length, change })
     }
 }
 
-/// Reads the head of an input. That of a live one ends with its first event.
+/// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, Unread>)> {
     let (mapping, mut head, mut tried, mut has_told) = (fields.mapping(), Vec::new(), 0, false);
     loop {
@@ -89,11 +129,11 @@ fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(
         let (recognised, lines) = (recognise(&head, is_whole, &mapping), memchr::memchr_iter(b'\n', &head).count());
         match &recognised {
             _ if is_last => {}
-            Ok(plan) if plan.has_event => {}
+            Ok(plan) if plan.has_event && (plan.vague.is_none() || lines >= LINES_WITHOUT_EVENT_MAX) => {}
             Err(_) if lines >= LINES_WITHOUT_EVENT_MAX => {}
-            Err(unread) if lines > 1 && !has_told => {
+            _ if !has_told && let Some(why) = waiting(&recognised, name, lines) => {
                 has_told = true;
-                tell(format_args!("waiting for an event in {name}; so far {unread}"));
+                tell(why);
                 continue;
             }
             _ => continue,

@@ -40,6 +40,7 @@ use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use flow::{Flow, SENT_BEFORE};
 use hourmark::client::Client;
 use hourmark::domain::{ProducerId, format_bytes, parse_bytes};
+use hourmark::ingest::readers::ColumnsChange;
 use ledger::{Ledger, Totals};
 use lines::Selected;
 use pipe::Stop;
@@ -327,6 +328,7 @@ impl Run<'_> {
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
         let flow = Flow { sender: &sender, arguments, name: &name, is_of_content, stop };
+        let change = input.change.clone();
         let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
         self.all.add(&ledger);
         self.report.refused(&ledger.remaining())?;
@@ -346,7 +348,15 @@ impl Run<'_> {
             // A refusal means that it is used already.
             let _ = Sender { producer, ..sender }.request(0, Bytes::new(), BodyFormat::Ndjson).await;
         }
-        Ok(())
+        change.get().map_or(Ok(()), |ColumnsChange { line }| {
+            let rest = file.map_or(String::new(), |file| {
+                format!(":\n  tail -n +{line} {} | hourmark send", quoted(&file.to_string_lossy()))
+            });
+            let why = format!(
+                "the columns change at line {line} of {name}. The lines before it are sent; send the others apart{rest}"
+            );
+            Err(Failure::new(Exit::Failed, why))
+        })
     }
 
     fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger, learned: &Fields) {

@@ -1,7 +1,8 @@
 //! Keeps each generation of a log together with the file that has it now, through renaming, copying, truncating and compressing.
 
-use super::log_file::{self, LogFile, is_rotated};
+use super::log_file::{self, History, LogFile, Name};
 use super::track::{Fit, Track};
+use crate::cli::process::tell;
 use hourmark::ingest::readers::Plan;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -24,6 +25,8 @@ pub struct Generation {
     pub file: Option<LogFile>,
     pub plan: Option<Plan>,
     pub read_at: Instant,
+    /// Since when its next lines wait for a quote to be closed.
+    pub held_since: Option<Instant>,
     /// Since when no file in the directory is seen to have it.
     missed_since: Option<Instant>,
 }
@@ -31,7 +34,7 @@ pub struct Generation {
 /// The generations of a log, the oldest first.
 pub struct Generations {
     log: PathBuf,
-    history_until: i128,
+    history: History,
     pub all: Vec<Generation>,
     /// Rotated files that belong to no generation, and since when they are seen.
     strangers: Vec<(u64, Instant)>,
@@ -41,7 +44,7 @@ pub struct Generations {
 
 impl Generation {
     fn new(track: Track, file: Option<LogFile>) -> Generation {
-        Generation { track, file, plan: None, read_at: Instant::now(), missed_since: None }
+        Generation { track, file, plan: None, read_at: Instant::now(), held_since: None, missed_since: None }
     }
 
     /// Whether a file with its inode still has it.
@@ -55,11 +58,11 @@ impl Generation {
 }
 
 impl Generations {
-    pub fn new(log: PathBuf, history_until: i128, tracks: &[Track]) -> Generations {
+    pub fn new(log: PathBuf, history: History, tracks: &[Track]) -> Generations {
         // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
         let known = tracks.iter().filter(|track| track.has_events);
         let all = known.map(|track| Generation::new(track.clone(), None)).collect();
-        Generations { log, history_until, all, strangers: Vec::new(), surveyed: None }
+        Generations { log, history, all, strangers: Vec::new(), surveyed: None }
     }
 
     pub fn tracks(&self) -> Vec<Track> {
@@ -79,7 +82,7 @@ impl Generations {
         }
         self.surveyed = Some((Instant::now(), current));
         let inodes: Vec<u64> = self.all.iter().map(|generation| generation.track.inode).collect();
-        let mut files = log_file::open_all(&self.log, self.history_until, &inodes)?;
+        let mut files = log_file::open_all(&self.log, &self.history, &inodes)?;
         let mut unplaced: Vec<usize> = (0..self.all.len()).rev().collect();
         unplaced.retain(|number| !self.find_by_inode(*number, &mut files));
         for fit in [Fit::Whole, Fit::Start] {
@@ -100,6 +103,14 @@ impl Generations {
             file.iter_mut().for_each(|file| file.is_current = false);
             // A look while rotation renames all files misses many. If they were forgotten, they would be read again.
             let is_gone = missed_since.is_some_and(|since| since.elapsed() > GRACE);
+            let is_missed = missed_since.is_some_and(|since| since.elapsed() >= SURVEY_EVERY);
+            if file.is_none() && is_missed && track.has_events && !std::mem::replace(&mut track.is_finished, true) {
+                tell(format_args!(
+                    "warning: {} was rotated to a file that is not found: if that has more than {} lines, the others are not counted",
+                    self.log.display(),
+                    track.lines
+                ));
+            }
             lost += usize::from(file.is_none() && is_gone);
             if file.is_none() && (!track.has_events || (is_gone && lost > LOST_MAX)) {
                 self.all.remove(number);
@@ -115,7 +126,8 @@ impl Generations {
         match &mut generation.file {
             // A compressed file does not change, and the one that is open knows where it is read.
             Some(open) if open.is_compressed && open.inode == files[place].inode => {
-                open.path = files.remove(place).path
+                let found = files.remove(place);
+                (open.path, open.name) = (found.path, found.name);
             }
             _ => {
                 if !generation.is_still_in(&mut files[place]) {
@@ -137,6 +149,17 @@ impl Generations {
         true
     }
 
+    /// Whether rotation has given a name. That it numbers files before their extension is known once a generation has turned up so.
+    fn is_rotated(&mut self, name: Name) -> bool {
+        let shows_it = |Generation { track, file, .. }: &mut Generation| {
+            track.has_events
+                && file
+                    .as_mut()
+                    .is_some_and(|file| file.name == name && (file.is_compressed || track.fit(file) == Fit::Whole))
+        };
+        name == Name::Rotated || (name != Name::Other && self.all.iter_mut().any(shows_it))
+    }
+
     /// Begins generations for files that have none.
     fn adopt(&mut self, files: Vec<LogFile>) {
         let before = std::mem::take(&mut self.strangers);
@@ -148,14 +171,12 @@ impl Generations {
                     .iter()
                     .find(|(inode, _)| *inode == file.inode)
                     .map_or_else(Instant::now, |(_, since)| *since);
-                let is_copy = |file: &mut LogFile| {
-                    self.all.iter().any(|known| known.track.has_events && known.track.begins_like(file))
-                };
                 let is_empty = file.length().is_ok_and(|length| length == 0);
                 if is_empty
                     || since.elapsed() < SURVEY_EVERY
-                    || !is_rotated(&self.log, &file.path)
-                    || is_copy(&mut file)
+                    || !self.is_rotated(file.name)
+                    || self.history.has(&mut file)
+                    || self.all.iter().any(|known| known.track.has_events && known.track.begins_like(&mut file))
                 {
                     self.strangers.extend((!is_empty).then_some((file.inode, since)));
                     continue;
@@ -176,7 +197,8 @@ mod tests {
         let mut read = Track::default();
         read.advance(b"an event\n");
         read.has_events = true;
-        let mut generations = Generations::new(directory.path().join("app.log"), 0, &vec![read; 3 * LOST_MAX]);
+        let mut generations =
+            Generations::new(directory.path().join("app.log"), History::default(), &vec![read; 3 * LOST_MAX]);
         generations.survey().unwrap();
         assert_eq!(generations.tracks().len(), 3 * LOST_MAX);
     }
@@ -188,7 +210,7 @@ mod tests {
         std::fs::write(&other, "lines of something else\n").unwrap();
         let mut unread = Track::default();
         unread.inode = other.metadata().unwrap().ino();
-        let mut generations = Generations::new(directory.path().join("app.log"), 0, &[unread]);
+        let mut generations = Generations::new(directory.path().join("app.log"), History::default(), &[unread]);
         generations.survey().unwrap();
         assert!(generations.all.is_empty());
     }

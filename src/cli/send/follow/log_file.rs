@@ -3,14 +3,18 @@
 use crate::cli::send::source::decompressed;
 use hourmark::ingest::Encoding;
 use hourmark::ingest::readers::compression_of;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// An open file.
 pub struct LogFile {
     pub path: PathBuf,
+    pub name: Name,
     pub inode: u64,
     /// Whether it is at the path that is followed.
     pub is_current: bool,
@@ -26,8 +30,15 @@ impl LogFile {
             return Err(io::Error::other("it is no regular file"));
         }
         let file = File::open(&path)?;
-        let mut opened =
-            LogFile { path, inode: file.metadata()?.ino(), is_current, is_compressed: false, file, window: None };
+        let mut opened = LogFile {
+            path,
+            name: Name::Other,
+            inode: file.metadata()?.ino(),
+            is_current,
+            is_compressed: false,
+            file,
+            window: None,
+        };
         opened.is_compressed = !is_current && compression_of(&opened.bytes(0, 4)?) != Encoding::Identity;
         Ok(opened)
     }
@@ -74,36 +85,83 @@ fn changed_at(file: &Metadata) -> i128 {
     i128::from(file.mtime()) * 1_000_000_000 + i128::from(file.mtime_nsec())
 }
 
-/// The regular files in the directory of a log, besides itself.
-fn siblings(log: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
-    let entries = fs::read_dir(log.parent().unwrap_or(log))?.filter_map(Result::ok);
-    let files = entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
-    Ok(files.filter(|(path, file)| file.is_file() && path != log).collect())
+/// The paths that rotation goes by: that of the log, and if it is a link those that it leads to, also while nothing is there.
+fn paths_of(log: &Path) -> Vec<PathBuf> {
+    const LINKS_MAX: usize = 8;
+    let target = |link: &PathBuf| {
+        let target = link.parent()?.join(link.read_link().ok()?);
+        Some(target.parent()?.canonicalize().ok()?.join(target.file_name()?))
+    };
+    std::iter::successors(Some(log.to_owned()), target).take(LINKS_MAX).collect()
 }
 
-/// When the newest of the rotated files was last changed.
-pub fn newest_rotated(log: &Path) -> io::Result<i128> {
-    let rotated = siblings(log)?.into_iter().filter(|(path, _)| is_rotated(log, path));
-    Ok(rotated.map(|(_, file)| changed_at(&file)).max().unwrap_or(0))
+/// The regular files in the directories of a log, besides itself, and what their names say.
+fn siblings(log: &Path) -> io::Result<Vec<(PathBuf, Metadata, Name)>> {
+    let (paths, mut files) = (paths_of(log), Vec::new());
+    for directory in paths.iter().filter_map(|path| path.parent()).collect::<BTreeSet<_>>() {
+        let entries = match fs::read_dir(directory) {
+            Ok(entries) => entries.filter_map(Result::ok),
+            // A link may lead into a directory that cannot be listed.
+            Err(_) if Some(directory) != log.parent() => continue,
+            Err(error) => return Err(error),
+        };
+        let named = entries
+            .filter_map(|entry| Some((entry.path(), entry.metadata().ok()?, Name::among(&paths, &entry.path()))));
+        files.extend(named.filter(|(path, file, _)| file.is_file() && !paths.contains(path)));
+    }
+    Ok(files)
 }
 
-/// Opens the files of a log, the oldest first and the current one last: those rotated after `history_until`, and those with these
-/// inodes under whatever name.
-pub fn open_all(log: &Path, history_until: i128, inodes: &[u64]) -> io::Result<Vec<LogFile>> {
+/// The rotated files that were there before the first start, and are not read.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct History {
+    /// When the newest was last changed, in ns since 1970.
+    until: i128,
+    /// Hashes of their first bytes: one that is compressed or copied later gets a new time.
+    heads: Vec<u64>,
+}
+
+impl History {
+    /// All that a log has by now.
+    pub fn of(log: &Path) -> io::Result<History> {
+        let mut history = History::default();
+        for (path, file, name) in siblings(log)?.into_iter().filter(|(.., name)| *name != Name::Other) {
+            history.until = history.until.max(if name == Name::Rotated { changed_at(&file) } else { 0 });
+            history.heads.extend(LogFile::open(path, false).ok().and_then(|mut file| History::head(&mut file)));
+        }
+        Ok(history)
+    }
+
+    fn head(file: &mut LogFile) -> Option<u64> {
+        const HEAD_BYTES: usize = 64 << 10;
+        file.bytes(0, HEAD_BYTES).ok().map(|head| xxh3_64(&head))
+    }
+
+    /// Whether a file has the content of one of them.
+    pub fn has(&self, file: &mut LogFile) -> bool {
+        History::head(file).is_some_and(|head| self.heads.contains(&head))
+    }
+}
+
+/// Opens the files of a log, the oldest first and the current one last: those that may have been rotated after its history, and those
+/// with these inodes under whatever name.
+pub fn open_all(log: &Path, history: &History, inodes: &[u64]) -> io::Result<Vec<LogFile>> {
     let current = match LogFile::open(log.to_owned(), true) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         opened => Some(opened?),
     };
     let mut others = siblings(log)?;
-    others.retain(|(path, file)| {
+    others.retain(|(path, file, name)| {
         // While a file is being compressed, the original is there, too.
         let is_unfinished = || is_compressed_name(path) && path.with_extension("").exists();
-        inodes.contains(&file.ino()) || (is_rotated(log, path) && changed_at(file) > history_until && !is_unfinished())
+        inodes.contains(&file.ino()) || (*name != Name::Other && changed_at(file) > history.until && !is_unfinished())
     });
-    others.sort_by_key(|(_, file)| changed_at(file));
+    others.sort_by_key(|(_, file, _)| changed_at(file));
     let mut files: Vec<LogFile> = Vec::new();
     // One that is renamed just now is found the next time, or under both names.
-    for file in others.into_iter().filter_map(|(path, _)| LogFile::open(path, false).ok()) {
+    for file in
+        others.into_iter().filter_map(|(path, _, name)| Some(LogFile { name, ..LogFile::open(path, false).ok()? }))
+    {
         if files.iter().chain(&current).all(|other| other.inode != file.inode) {
             files.push(file);
         }
@@ -116,21 +174,39 @@ fn is_compressed_name(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "gz" || extension == "zst")
 }
 
-/// Whether a name is one that rotation gives: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03.log`.
-///
-/// `access-2.log` and `access.1.log` are not: they may be the logs of other processes.
-pub fn is_rotated(log: &Path, path: &Path) -> bool {
-    let plain = if is_compressed_name(path) { path.with_extension("") } else { path.to_owned() };
-    let (Some(log), Some(name)) = (log.file_name(), plain.file_name()) else { return false };
-    let (log, name) = (log.to_string_lossy(), name.to_string_lossy());
-    let is_mark = |mark: &str, digits_min: usize| {
-        mark.starts_with(['.', '-', '_'])
-            && mark.bytes().all(|byte| byte.is_ascii_digit() || b".-_T".contains(&byte))
-            && mark.bytes().filter(u8::is_ascii_digit).count() >= digits_min
-    };
-    let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
-    name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1))
-        || name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)).is_some_and(|mark| is_mark(mark, 8))
+/// What the name of a file says about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Name {
+    /// Rotation gives it: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03.log`.
+    Rotated,
+    /// Rotation gives it, but it may be the log of another process: `access.1.log`, `access-2.log`. With the byte before the number.
+    Numbered(u8),
+    Other,
+}
+
+impl Name {
+    fn among(logs: &[PathBuf], path: &Path) -> Name {
+        let beside = logs.iter().filter(|log| log.parent() == path.parent());
+        beside.map(|log| Name::of(log, path)).find(|name| *name != Name::Other).unwrap_or(Name::Other)
+    }
+
+    fn of(log: &Path, path: &Path) -> Name {
+        let plain = if is_compressed_name(path) { path.with_extension("") } else { path.to_owned() };
+        let (Some(log), Some(name)) = (log.file_name(), plain.file_name()) else { return Name::Other };
+        let (log, name) = (log.to_string_lossy(), name.to_string_lossy());
+        let is_mark = |mark: &str, digits_min: usize| {
+            mark.starts_with(['.', '-', '_'])
+                && mark.bytes().all(|byte| byte.is_ascii_digit() || b".-_T".contains(&byte))
+                && mark.bytes().filter(u8::is_ascii_digit).count() >= digits_min
+        };
+        let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
+        match name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)) {
+            _ if name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1)) => Name::Rotated,
+            Some(mark) if is_mark(mark, 8) => Name::Rotated,
+            Some(mark) if is_mark(mark, 1) => Name::Numbered(mark.as_bytes()[0]),
+            _ => Name::Other,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -139,7 +215,7 @@ mod tests {
 
     #[test]
     fn other_logs_are_not_taken_for_rotated_ones() {
-        let is = |name: &str| is_rotated(Path::new("/l/access.log"), &Path::new("/l").join(name));
+        let is = |name: &str| Name::of(Path::new("/l/access.log"), &Path::new("/l").join(name)) == Name::Rotated;
         for name in ["access.log.1", "access.log.2.gz", "access.log-20261222.zst", "access-2026-12-22T20-15-03.000.log"]
         {
             assert!(is(name), "{name}");

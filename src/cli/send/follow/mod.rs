@@ -4,6 +4,7 @@
 //! ([`state`]). After a crash that body is sent again under the same sequence, so it counts once whether it had arrived or not, and
 //! reading goes on behind it. Which file has the lines behind that position by then is found by content ([`generations`]).
 
+mod forms;
 mod generations;
 mod log_file;
 mod state;
@@ -11,7 +12,6 @@ mod track;
 
 use super::Arguments;
 use super::chunk::{Body, LINES_MAX};
-use super::input::{LINES_WITHOUT_EVENT_MAX, plan_or_failure};
 use super::ledger::Ledger;
 use super::report::Report;
 use super::sender::Sender;
@@ -19,13 +19,13 @@ use crate::cli::body_format::BodyFormat;
 use crate::cli::failure::{Exit, Failure, Outcome};
 use crate::cli::process::tell;
 use crate::cli::signals::Signals;
-use bytes::Bytes;
+use forms::Forms;
 use generations::{Generation, Generations};
 use hourmark::client::{Client, Error, Receipt};
 use hourmark::ingest::ndjson::LINE_BYTES_MAX;
-use hourmark::ingest::readers::{HEAD_BYTES, Plan, recognise};
-use log_file::LogFile;
-use state::{Pending, State, Store};
+use hourmark::ingest::readers::{Plan, Records};
+use log_file::History;
+use state::{Pending, Sample, State, Store};
 use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -42,8 +42,8 @@ const LAST_REQUEST: Duration = Duration::from_secs(5);
 /// Bytes that are read at a time: a line of the longest kind, with CR and LF.
 const READ_BYTES: usize = LINE_BYTES_MAX + 2;
 
-/// Bytes of [`State::sample`].
-const SAMPLE_BYTES: usize = 8 << 10;
+/// How long the lines below an open quote wait for it to be closed.
+const HELD_MAX: Duration = Duration::from_secs(1);
 
 /// Follows a log until a signal comes. Returns the producer.
 pub async fn run(
@@ -65,22 +65,23 @@ pub async fn run(
     let state = match state {
         Some(state) => state,
         None => {
-            let history_until = log_file::newest_rotated(&log).map_err(|error| Failure::io(log.display(), &error))?;
+            let history = History::of(&log).map_err(|error| Failure::io(log.display(), &error))?;
             State {
                 producer: super::new_producer(),
                 sequence: 0,
                 pending: None,
-                history_until,
-                sample: Bytes::new(),
+                history,
+                sample: Sample::default(),
                 tracks: Vec::new(),
             }
         }
     };
     let missing = if log.exists() { "" } else { ", which is not there yet" };
     tell(format_args!("following {}{missing}; the position is kept in {}", given.display(), store.path.display()));
-    let generations = Generations::new(log, state.history_until, &state.tracks);
+    let generations = Generations::new(log, state.history.clone(), &state.tracks);
     let sender = arguments.sender(client, state.producer.clone());
-    let mut follower = Follower { arguments, sender, store, state, generations, ledger, report, said: None };
+    let mut follower =
+        Follower { arguments, sender, store, state, generations, ledger, report, forms: Forms::new(arguments) };
     follower.save()?;
     let is_ending = Cell::new(false);
     let ending = async {
@@ -111,8 +112,7 @@ struct Follower<'a> {
     generations: Generations,
     ledger: &'a mut Ledger,
     report: &'a mut Report,
-    /// What was last said about the form of the log, so that it is not repeated after each rotation.
-    said: Option<String>,
+    forms: Forms<'a>,
 }
 
 impl Follower<'_> {
@@ -128,31 +128,32 @@ impl Follower<'_> {
             self.generations.survey().map_err(|error| Failure::io(self.arguments.files[0].display(), &error))?;
             let mut has_backlog = false;
             for number in 0..self.generations.all.len() {
-                if let Some((body, plan)) = self.read(number)? {
+                if let Some((body, plan)) = self.read(number, is_last)? {
                     has_backlog |= 2 * body.bytes.len() > READ_BYTES || 2 * body.lines as usize > LINES_MAX;
                     self.send(body, &plan).await?;
                 }
             }
             if is_last {
-                return Ok(());
+                return self.save();
             }
             sleep(if has_backlog { Duration::ZERO } else { POLL }).await;
         }
     }
 
-    /// The next whole records of a generation. Its track is moved behind them, in memory.
-    fn read(&mut self, number: usize) -> Result<Option<(Body, Plan)>, Failure> {
-        let Generation { track, file: Some(file), plan, read_at, .. } = &mut self.generations.all[number] else {
+    /// The next whole records of a generation. Its track is moved behind them, in memory. `is_last`: no later call will read on.
+    fn read(&mut self, number: usize, is_last: bool) -> Result<Option<(Body, Plan)>, Failure> {
+        let Generation { track, file: Some(file), plan, read_at, held_since, .. } = &mut self.generations.all[number]
+        else {
             return Ok(None);
         };
         let name = file.path.display().to_string();
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let length = file.length().map_err(failed)?;
-        if track.read_up_at == Some(length) && !file.is_current {
+        if track.read_up_at == Some(length) && track.is_finished && !file.is_current {
             return Ok(None);
         }
         if plan.is_none() {
-            *plan = recognised(file, self.arguments, &mut self.state.sample, &mut self.said)?;
+            *plan = self.forms.plan(file, track.header_at, &mut self.state.sample)?;
         }
         let bytes = if plan.is_some() { file.bytes(track.offset, READ_BYTES).map_err(failed)? } else { Vec::new() };
         // Checked after reading: if the file was truncated meanwhile, these bytes are of another generation.
@@ -172,20 +173,27 @@ impl Follower<'_> {
             track.advance(&bytes[..skipped]);
             return Ok(None);
         }
-        let Some((plan, (records, used))) =
-            plan.as_ref().map(|plan| (plan, records(plan, &bytes))).filter(|(_, (_, used))| *used > 0)
-        else {
+        let Some(known) = plan.clone() else { return Ok(None) };
+        let is_over = is_last || !file.is_current || held_since.is_some_and(|since| since.elapsed() >= HELD_MAX);
+        let Records { lines, used, is_before_header } = records(&known, &bytes, is_over);
+        if is_before_header {
+            (track.header_at, *plan) = (Some(track.offset + used as u64), None);
+        } else if used == 0 {
             if !bytes.is_empty() && !file.is_current {
                 tell(format_args!("line {} of {name} has no end, and counts when it gets one", track.lines + 1));
             }
-            track.read_up_at = Some(length);
+            *held_since = bytes.contains(&b'\n').then(|| held_since.unwrap_or_else(Instant::now));
+            (track.read_up_at, track.is_finished) = (Some(length), !file.is_current);
+        }
+        if used == 0 {
             return Ok(None);
-        };
+        }
         let first_line = track.lines + 1;
         track.advance(&bytes[..used]);
-        track.has_events = track.has_events || plan.layout.encode(&records).events > 0;
-        (track.is_mid_line, track.read_up_at, *read_at) = (bytes[used - 1] != b'\n', None, Instant::now());
-        Ok(Some((Body { bytes: records.into(), first_line, lines: track.lines + 1 - first_line }, plan.clone())))
+        track.has_events = track.has_events || known.layout.encode(&lines).events > 0;
+        (track.is_mid_line, track.read_up_at, track.is_finished) = (bytes[used - 1] != b'\n', None, false);
+        (*read_at, *held_since) = (Instant::now(), None);
+        Ok(Some((Body { bytes: lines.into(), first_line, lines: track.lines + 1 - first_line }, known)))
     }
 
     async fn send(&mut self, body: Body, plan: &Plan) -> Outcome {
@@ -229,67 +237,17 @@ impl Follower<'_> {
     }
 }
 
-/// The whole records at the start of these bytes, and how many of them they take.
-fn records(plan: &Plan, bytes: &[u8]) -> (Vec<u8>, usize) {
+/// The whole records at the start of these bytes. `is_over`: a quote that is open at the end of the file is not waited for.
+fn records(plan: &Plan, bytes: &[u8], is_over: bool) -> Records {
     let is_full = bytes.len() == READ_BYTES;
     match memchr::memchr_iter(b'\n', bytes).take(LINES_MAX).last() {
-        Some(end) => match plan.records(&bytes[..=end], false) {
+        Some(end) => match plan.records(&bytes[..=end], is_over && !is_full && !bytes[end + 1..].contains(&b'\n')) {
             // A quote that nothing closes must not hold the log up.
-            (_, 0) if is_full => plan.records(&bytes[..=end], true),
+            Records { used: 0, .. } if is_full => plan.records(&bytes[..=end], true),
             records => records,
         },
         // It is refused as too long.
-        None if is_full => (bytes.to_vec(), bytes.len()),
-        None => (Vec::new(), 0),
+        None if is_full => Records { lines: bytes.to_vec(), used: bytes.len(), is_before_header: false },
+        None => Records::default(),
     }
-}
-
-/// The plan for a file; `None` while it has too few lines to tell.
-fn recognised(
-    file: &mut LogFile,
-    arguments: &Arguments,
-    sample: &mut Bytes,
-    said: &mut Option<String>,
-) -> Result<Option<Plan>, Failure> {
-    let (name, mapping) = (file.path.display().to_string(), arguments.fields.mapping());
-    let read = file.bytes(0, HEAD_BYTES).map_err(|error| Failure::io(format!("reading {name}"), &error))?;
-    let head = &read[read.iter().take_while(|byte| **byte == 0).count()..];
-    let lines = memchr::memchr_iter(b'\n', head).count();
-    let mut say = |line: String| {
-        if said.replace(line.clone()).is_none_or(|before| before != line) {
-            tell(line);
-        }
-    };
-    // After a hole the first lines may be out of reach.
-    let as_before = || {
-        recognise(sample, false, &mapping).ok().filter(|plan| {
-            !sample.is_empty() && (head.is_empty() && read.len() == HEAD_BYTES || plan.layout.encode(head).events > 0)
-        })
-    };
-    let plan = match recognise(head, false, &mapping) {
-        Ok(plan) if plan.has_event || head.len() == HEAD_BYTES => {
-            *sample = Bytes::copy_from_slice(&head[..head.len().min(SAMPLE_BYTES)]);
-            plan
-        }
-        _ if let Some(plan) = as_before() => plan,
-        Err(unread) if lines >= LINES_WITHOUT_EVENT_MAX || read.len() == HEAD_BYTES => {
-            plan_or_failure(Err(unread), &name, &arguments.fields)?
-        }
-        Err(unread) if lines > 1 => {
-            say(format!("waiting for an event in {name}; so far {unread}"));
-            return Ok(None);
-        }
-        _ => return Ok(None),
-    };
-    if !plan.is_by_lines() {
-        let what = plan.describe().unwrap_or_default();
-        let why = format!(
-            "{name} cannot be followed, which needs one record a line in UTF-8. It is {what}\n`tail -F FILE | hourmark send` takes it."
-        );
-        return Err(Failure::new(Exit::Usage, why));
-    }
-    if let Some(what) = plan.describe() {
-        say(format!("reading {} as {what}", arguments.files[0].display()));
-    }
-    Ok(Some(plan))
 }

@@ -1,5 +1,6 @@
 //! What `--follow` remembers across its restarts, in a file that is replaced as a whole.
 
+use super::log_file::History;
 use super::track::Track;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The first bytes of the file, with the version of its layout.
-const MAGIC: &[u8] = b"hourmark follow 1\n";
+const MAGIC: &[u8] = b"hourmark follow 2\n";
 
 /// The state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -19,11 +20,18 @@ pub struct State {
     pub sequence: u64,
     /// A request that may have counted or not. `tracks` are beyond its lines already.
     pub pending: Option<Pending>,
-    /// Rotated files that were last changed up to this time, in ns since 1970, were there before the first start, and are not read.
-    pub history_until: i128,
-    /// The first lines of the file that was recognised last: a rotated table may go on without a header.
-    pub sample: Bytes,
+    pub history: History,
+    pub sample: Sample,
     pub tracks: Vec<Track>,
+}
+
+/// What gives the plan of the file that was recognised last once more.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Sample {
+    /// Its first lines.
+    pub head: Bytes,
+    /// The flags for its fields.
+    pub flags: String,
 }
 
 /// The body of a request, as it was sent. By the time it is sent again its file may be gone.

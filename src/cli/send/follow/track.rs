@@ -23,6 +23,10 @@ pub struct Track {
     pub has_events: bool,
     /// The length of its file on the disk when nothing more could be read of it.
     pub read_up_at: Option<u64>,
+    /// Whether no more of it is expected: it was read up after its rotation, or said to be lost.
+    pub is_finished: bool,
+    /// The offset of the header that its rows go by, if its columns have changed.
+    pub header_at: Option<u64>,
     head: Vec<u8>,
     tail: Vec<u8>,
 }
