@@ -1,5 +1,6 @@
 //! Holds the events of a request against the scope and the quotas of its key, and against the cluster's limit of apps.
 
+use super::reason::Rejections;
 use super::request::Request;
 use crate::access::{Allowance, Denied, KnownApps};
 use crate::format::Batch;
@@ -21,6 +22,14 @@ pub async fn check(request: &Request, allowance: &Allowance, known: Option<&Know
 /// Checks only that the key is for all of its apps.
 pub fn check_scope(request: &Request, allowance: &Allowance) -> Result<(), Denied> {
     allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(app)))
+}
+
+/// Counts refused lines of apps outside the scope without their names: a key must not blame others in the metrics.
+pub fn unname_others(rejections: &mut Rejections, allowance: &Allowance) {
+    let Some(scope) = allowance.scope() else { return };
+    for ((app, reason), count) in std::mem::take(&mut rejections.tallies) {
+        *rejections.tallies.entry((if scope.has(&app) { app } else { String::new() }, reason)).or_default() += count;
+    }
 }
 
 fn apps(request: &Request) -> impl Iterator<Item = &str> {

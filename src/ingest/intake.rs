@@ -191,12 +191,12 @@ impl Intake {
         let limits = self.time_limits();
         let (body, permit) = self.decompress(body, permit).await?;
         let delivery = Delivery { intake: self, deadline, permit: Arc::new(permit) };
-        let receipt = match producer {
+        let mut receipt = match producer {
             None => {
                 let is_strict = body.is_strict;
                 let (mut request, _) = self.read(body, limits, self.shared.append.slots()).await?;
                 if is_strict {
-                    request.refuse_unless_whole();
+                    delivery.refuse_unless_whole(&mut request)?;
                 }
                 delivery.check(&request).await?;
                 delivery.deliver(request, None, Receipt::default()).await?
@@ -207,6 +207,7 @@ impl Intake {
         let metrics = &self.shared.metrics;
         metrics.accepted.inc_by(receipt.accepted);
         metrics.duplicate.inc_by(receipt.duplicate);
+        allowed::unname_others(&mut receipt.rejections, delivery.permit.allowance());
         self.count(&receipt.rejections);
         Ok(receipt)
     }
@@ -301,6 +302,12 @@ impl Delivery<'_> {
         allowed::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
     }
 
+    /// For a strict request. The scope comes first, so that mending its lines is not asked of a key that may not send them.
+    fn refuse_unless_whole(&self, request: &mut Request) -> Result<bool, Denied> {
+        allowed::check_scope(request, self.permit.allowance())?;
+        Ok(request.refuse_unless_whole())
+    }
+
     async fn deliver_identified(
         &self,
         body: Body,
@@ -324,7 +331,7 @@ impl Delivery<'_> {
         let expiry = self.intake.shared.append.expiry();
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
         let mut identity = Identity { producer, sequence, body_hash, limits };
-        if body.is_strict && request.refuse_unless_whole() {
+        if body.is_strict && self.refuse_unless_whole(&mut request)? {
             // No partition hears of it, so the sequence is free for the mended body.
             return Ok((request, identity, Receipt::default()));
         }

@@ -108,6 +108,8 @@ fn the_shared_cases_give_what_is_expected() {
         assert_eq!(told.contains("warning: ") && told.contains("--unit"), name.starts_with("24"), "{told}");
     }
     let node = &cluster.nodes[0];
+    assert_eq!(run(node, &["send", cases.join("11-two-values.ndjson").to_str().unwrap(), "--again"]).0, 0);
+    assert_eq!(node.get("/v1/apps/f11/hours/2026-12-22T20").unwrap().body["median_ms"].as_f64(), Some(15.0));
     let lost = node.get("/v1/apps/GET%20/f23/%7Bid%7D/hours/2026-12-22T20").unwrap();
     let detail = lost.body["detail"].as_str().unwrap();
     assert!(lost.status == 404 && detail.contains("%2F") && detail.contains("/v1/hours?app_id="), "{detail}");
@@ -197,4 +199,93 @@ fn rejected_lines_are_read_with_what_the_whole_file_has_shown() {
     let advised: Vec<&str> = told.lines().last().unwrap().split_whitespace().skip(1).collect();
     assert!(hourmark(&advised).status.success(), "{told}");
     assert_eq!(hours(node), ["a 2026-02-13T10 1 12.5", "b 2026-03-01T10 1 2500"]);
+}
+
+#[test]
+fn a_file_is_sent_up_to_where_its_columns_change_and_can_be_taken_back() {
+    let cluster = single(&QUICK);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("both.csv").display().to_string());
+    let text = "app,time,duration_ms\na,2026-03-01T10:00:00Z,12\napp,time,duration_s\na,2026-03-01T10:00:00Z,2\n";
+    std::fs::write(&file, text).unwrap();
+    assert!(post(node, "", text.as_bytes())["detail"].as_str().unwrap().contains("the columns change at line 3"));
+    let (code, told) = run(node, &["send", &file]);
+    assert!(code == 1 && told.contains("the columns change at line 3") && told.contains("tail -n +3"), "{told}");
+    assert_eq!(hours(node), ["a 2026-03-01T10 1 12"]);
+    assert_eq!((run(node, &["erase", "--file", &file, "--yes"]).0, hours(node).len()), (0, 0));
+}
+
+#[test]
+fn events_behind_a_long_text_are_reached_as_the_message_says() {
+    let cluster = single(&[]);
+    let (node, file) = (&cluster.nodes[0], cluster.directory.path().join("app.log").display().to_string());
+    let text = format!("INFO starting, {}\n", "and so on ".repeat(100)).repeat(1100);
+    std::fs::write(&file, text + &crate::support::event("a", "2026-03-01T10:00:00Z", "2")).unwrap();
+    assert!(run(node, &["send", &file]).1.contains("--keep-going"));
+    run(node, &["send", &file, "--keep-going"]);
+    assert_eq!(hours(node), ["a 2026-03-01T10 1 2"]);
+}
+
+#[test]
+fn a_body_without_the_named_field_shows_in_the_metrics() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let body = crate::support::event("a", "2026-03-01T10:00:00Z", "2").repeat(3);
+    assert_eq!(post(node, "?value=took", body.as_bytes())["code"], "unreadable_body");
+    let metrics = node.get("/metrics").unwrap().body;
+    assert!(metrics.as_str().unwrap().contains("reason=\"unreadable_body\"} 3\n"), "{metrics}");
+}
+
+#[test]
+fn the_scope_of_a_key_comes_before_strictness_and_keeps_other_apps_out_of_the_metrics() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let key = |arguments: &[&str]| {
+        let ran = hourmark(&[&["key", "create"], arguments, &["--server", &node.http]].concat());
+        format!("Bearer {}", String::from_utf8(ran.stdout).unwrap().trim())
+    };
+    let shop = key(&["shop", "--can", "write", "--apps", "cart"]);
+    let bodies = |values: &[(&str, &str)]| {
+        let each = |form: &dyn Fn(&str, &str) -> String| {
+            values.iter().map(|(app, value)| form(app, value)).collect::<String>()
+        };
+        let lines = each(&|app, value| crate::support::event(app, "2026-03-01T10:00:00Z", value));
+        [
+            ("application/json", format!("[{}]", lines.trim().replace('\n', ","))),
+            ("text/plain", lines.replace("app_id", "service")),
+            ("application/x-ndjson", lines),
+            ("text/csv", format!("app,time,took_ms\n{}", each(&|app, value| format!("{app},1772359200,{value}\n")))),
+            (
+                "text/plain",
+                each(&|app, value| {
+                    format!("REQUEST\t\t{app}\t1772359200005\t177235920000{}\tOK\t \n", value.replace("-1", "0"))
+                }),
+            ),
+        ]
+    };
+    for (query, values, status) in [
+        ("?strict=true", &[("cart", "7"), ("login", "7")][..], 403),
+        ("?strict=true", &[("cart", "7"), ("login", "7"), ("cart", "-1")], 403),
+        ("?strict=true", &[("cart", "7"), ("login", "-1")], 400),
+        ("", &[("login", "-1")], 400),
+    ] {
+        for (media_type, body) in bodies(values) {
+            let headers = [
+                ("authorization", &shop[..]),
+                ("content-type", media_type),
+                ("hourmark-producer", "p"),
+                ("hourmark-sequence", "1"),
+            ];
+            for headers in [&headers[..2], &headers[..if query.is_empty() { 2 } else { 4 }]] {
+                let answer =
+                    request(&node.http, "POST", &format!("/v1/events{query}"), headers, body.as_bytes()).unwrap();
+                assert_eq!(answer.status, status, "{body}: {answer:?}");
+            }
+        }
+    }
+    assert_eq!(hours(node), [""; 0]);
+    let metrics = node.get("/metrics").unwrap().body;
+    assert!(
+        metrics.as_str().unwrap().contains("reason=\"negative\"") && !metrics.as_str().unwrap().contains("login"),
+        "{metrics}"
+    );
 }

@@ -3,8 +3,9 @@
 //! The usual events pass as they are. All else becomes a batch, and so meets the same limits and checks, and counts once in the same way.
 
 use super::{Error, Intake, Receipt};
-use crate::format::BATCH_BYTES_MAX;
+use crate::format::{BATCH_BYTES_MAX, Batch};
 use crate::ingest::admission::Permit;
+use crate::ingest::allowed;
 use crate::ingest::body::{self, Body, DecompressError, Encoding, Format};
 use crate::ingest::readers::{
     Encoded, HELD_BYTES_MAX, Layout, Mapping, PARQUET_MAGIC, Plan, Voice, compression_of, has_own_names, recognise,
@@ -158,18 +159,22 @@ impl Intake {
             {
                 return Ok(sent.unchanged(format, permit, Some(hint)));
             }
-            Err(error) => return Err(error),
+            Err(error) => return Err(self.counted(error, &sent.bytes)),
         };
         let lines =
             body::collect(plan.lines(&sent.bytes[..]), HELD_BYTES_MAX, &mut permit).map_err(|error| match error {
-                DecompressError::Damaged(cause) => Error::Unread(cause.to_string()),
+                DecompressError::Damaged(cause) => self.counted(Error::Unread(cause.to_string()), &sent.bytes),
                 error => error.into(),
             })?;
         permit.shrink(sent.bytes.len());
-        let Encoded { batch, rejections, .. } = plan.layout.encode(&lines);
+        let Encoded { batch, mut rejections, .. } = plan.layout.encode(&lines);
         if batch.len() > BATCH_BYTES_MAX {
             return Err(BatchTooLarge { bytes: batch.len() }.into());
         }
+        if sent.is_strict && rejections.count > 0 && !batch.is_empty() {
+            Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
+        }
+        allowed::unname_others(&mut rejections, permit.allowance());
         // `accept` counts the bytes of the batch.
         self.shared.metrics.bytes.inc_by(sent.bytes.len().saturating_sub(batch.len()) as u64);
         let (read_as, is_strict) = (plan.describe(), sent.is_strict);
@@ -177,6 +182,16 @@ impl Intake {
         let body = Some(body).filter(|_| !is_strict || rejections.count == 0);
         let origin = Some(Box::new(Origin { layout: plan.layout, lines, rejections }));
         Ok((body, permit, Translation { read_as, hint: None, is_strict, origin }))
+    }
+
+    /// Counts the lines of a body that no reader takes as refused: agents read no answer, so the metrics are all that shows it.
+    fn counted(&self, error: Error, body: &[u8]) -> Error {
+        if matches!(error, Error::Unread(_)) {
+            let lines = 1 + memchr::memchr_iter(b'\n', body.trim_ascii()).count() as u64;
+            self.shared.metrics.rejected.inc_by(lines);
+            self.shared.metrics.rejections.add("", "unreadable_body", lines);
+        }
+        error
     }
 
     /// Makes the receipt for a batch one for the lines that it was made of.
