@@ -40,6 +40,7 @@ use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
 use flow::{Flow, SENT_BEFORE};
 use hourmark::client::Client;
 use hourmark::domain::{ProducerId, format_bytes, parse_bytes};
+use hourmark::ingest::readers::ColumnsChange;
 use ledger::{Ledger, Totals};
 use lines::Selected;
 use pipe::Stop;
@@ -307,7 +308,7 @@ impl Run<'_> {
 
     async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
         let (arguments, name, file) = (self.arguments, input::name_of(Some(path)), input.length.map(|_| path));
-        let is_mapped = !input.plan.layout.is_usual();
+        let (is_mapped, learned) = (!input.plan.layout.is_usual(), arguments.fields.with_learned(&input.plan.layout));
         if is_mapped && arguments.body_bytes > encode::LINES_BYTES_MAX {
             let max = format_bytes(encode::LINES_BYTES_MAX);
             return Err(Failure::new(
@@ -327,6 +328,7 @@ impl Run<'_> {
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
         let flow = Flow { sender: &sender, arguments, name: &name, is_of_content, stop };
+        let change = input.change.clone();
         let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
         self.all.add(&ledger);
         self.report.refused(&ledger.remaining())?;
@@ -340,16 +342,24 @@ impl Run<'_> {
         if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
             self.advice.push(format!("{name} has no requests in it."));
         }
-        self.advise(file, &flow, &ledger);
+        self.advise(file, &flow, &ledger, &learned);
         if let Some(producer) = whole.filter(|whole| *whole != sender.producer && ledger.totals.accepted > 0) {
             // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
             // A refusal means that it is used already.
             let _ = Sender { producer, ..sender }.request(0, Bytes::new(), BodyFormat::Ndjson).await;
         }
-        Ok(())
+        change.get().map_or(Ok(()), |ColumnsChange { line }| {
+            let rest = file.map_or(String::new(), |file| {
+                format!(":\n  tail -n +{line} {} | hourmark send", quoted(&file.to_string_lossy()))
+            });
+            let why = format!(
+                "the columns change at line {line} of {name}. The lines before it are sent; send the others apart{rest}"
+            );
+            Err(Failure::new(Exit::Failed, why))
+        })
     }
 
-    fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger) {
+    fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger, learned: &Fields) {
         let arguments = self.arguments;
         let in_file = arguments.rejects.as_ref().filter(|_| arguments.files.len() < 2);
         let in_file = in_file.map(|path| quoted(&format!("@{}", path.display())));
@@ -362,7 +372,10 @@ impl Run<'_> {
             is_resumed: arguments.resume_at > 0,
             totals: &ledger.totals,
             refused: refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
-            as_they_were: arguments.rejected_lines.as_deref(),
+            as_they_were: arguments
+                .rejected_lines
+                .as_deref()
+                .map(|path| (path, learned.flags() + &arguments.connection.flags())),
             is_any_refused_for_time: self.report.is_any_refused_for_time(),
         };
         self.advice.extend(run.advice());

@@ -4,9 +4,11 @@ use super::access_log::AccessLog;
 use super::columns::Choice;
 use super::encoding::text;
 use super::gatling;
-use super::mapping::Mapping;
+use super::mapping::{DateOrder, DecimalMark, Mapping};
+use super::number::Marks;
 use super::objects::Objects;
-use super::quoted_lines::{BREAK, QuotedLines};
+use super::quoted_lines::BREAK;
+use super::rows::Rows;
 use super::rules::{APP, Cells, Flaw, KIND, Rules, shown};
 use super::table::Table;
 use crate::domain::{AppId, EventTime, ResponseTime, TimeLimits};
@@ -106,8 +108,9 @@ impl Layout {
             rules.times.zone.get_or_insert_with(Zone::utc);
         }
         let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
+        let learned = learned.take_while(|(_, line)| table.is_none_or(|table| !table.is_other_header(line)));
         let records: Vec<Cells<'_>> = learned.filter_map(|(_, line)| shape.cells(line).ok()?).collect();
-        rules.learn(&records, table.map(|table| table.separator));
+        rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
         Layout(Some(Box::new(Mapped { shape, rules })))
     }
 
@@ -119,6 +122,12 @@ impl Layout {
     /// Where the parts of events come from, in words; `None` for the usual lines.
     pub(super) fn describe(&self) -> Option<String> {
         self.0.as_ref().map(|mapped| mapped.rules.describe())
+    }
+
+    /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
+    pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
+        let Some(Mapped { rules, .. }) = self.0.as_deref() else { return (None, None) };
+        (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
     }
 
     /// Whether events are made of this column of a table, counted from 0.
@@ -133,11 +142,14 @@ impl Layout {
         }
     }
 
-    /// The stage that rows need whose cells have line breaks.
-    pub(super) fn quoted_lines(&self) -> Option<QuotedLines> {
-        self.table()
-            .filter(|table| !table.is_w3c)
-            .map(|table| QuotedLines { separator: table.separator, width: table.width })
+    /// The stage that the rows of a table need.
+    pub(super) fn rows(&self) -> Option<Rows> {
+        self.table().map(Rows::new)
+    }
+
+    /// Whether the lines are those of a table, whose header says what they mean.
+    pub fn is_table(&self) -> bool {
+        self.table().is_some()
     }
 
     /// The line that a file of some of these lines must begin with.
@@ -147,7 +159,7 @@ impl Layout {
 
     /// A line as it was in the input.
     pub fn as_written(&self, line: &[u8]) -> Vec<u8> {
-        let has_breaks = self.quoted_lines().is_some();
+        let has_breaks = self.table().is_some_and(|table| !table.is_w3c);
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
     }
 
