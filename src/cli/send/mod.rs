@@ -349,8 +349,9 @@ impl Run<'_> {
             let _ = Sender { producer, ..sender }.request(0, Bytes::new(), BodyFormat::Ndjson).await;
         }
         change.get().map_or(Ok(()), |ColumnsChange { line }| {
+            let servers = arguments.connection.flags();
             let rest = file.map_or(String::new(), |file| {
-                format!(":\n  tail -n +{line} {} | hourmark send", quoted(&file.to_string_lossy()))
+                format!(":\n  tail -n +{line} {} | hourmark send{servers}", quoted(&file.to_string_lossy()))
             });
             let why = format!(
                 "the columns change at line {line} of {name}. The lines before it are sent; send the others apart{rest}"
