@@ -87,7 +87,8 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
 /// Whether headers have such a name.
 pub fn is_usual_name(name: &str) -> bool {
     let Key { whole, unit, .. } = Key::of(name);
-    unit.is_some() || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
+    (unit.is_some() && !name.starts_with(|first: char| first.is_ascii_digit()))
+        || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
 }
 
 fn fit_name(name: &str) -> String {
@@ -183,9 +184,12 @@ impl Fields<'_> {
             Some((place(whole).is_none(), place(whole).or_else(|| place(last))?, unit.is_none(), column))
         };
         let ranked: Vec<_> = self.free(chosen).filter_map(rank).filter(|(.., column)| fits(*column)).collect();
-        let most = ranked.iter().map(|(.., column)| self.columns[*column].records).max()?;
-        let common = ranked.into_iter().filter(|(.., column)| 2 * self.columns[*column].records > most || most == 0);
-        common.min().map(|(.., column)| column)
+        let records = |column: usize| self.columns[column].records;
+        let most = ranked.iter().map(|(.., column)| records(*column)).max()?;
+        // Requests may be a small part of a log.
+        let most = chosen[VALUE].map_or(most, |value| most.min(records(value)));
+        let is_rare = |column: usize| records(column) < most && records(column) <= (most / 10).max(1);
+        ranked.into_iter().filter(|(.., column)| !is_rare(*column)).min().map(|(.., column)| column)
     }
 
     fn time(&self, chosen: &Chosen) -> (Option<usize>, Option<usize>) {

@@ -178,8 +178,9 @@ impl Table {
         // Every line passes here on one thread. Most rows show the digits of their time early, and these are counted without a branch.
         let digits =
             line.first_chunk::<32>().map(|start| start.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>());
-        let has_number = || line.windows(2).any(|pair| pair[1].is_ascii_digit() && !pair[0].is_ascii_alphanumeric());
-        digits.is_none_or(|digits| digits < 6) && !has_number() && self.names_other_columns(line)
+        // A year, a count since 1970 or a time of day, unlike the digits in `p95` or `field_1`.
+        let has_time = || line.windows(4).any(|run| run.iter().all(|byte| matches!(byte, b'0'..=b'9' | b':')));
+        digits.is_none_or(|digits| digits < 10) && !has_time() && self.names_other_columns(line)
     }
 
     #[cold]

@@ -159,13 +159,14 @@ fn a_table_ends_where_its_columns_change() {
     for (first, header) in [
         (&csv[..], "app,time,latency_s,note"),
         (&csv, "\u{feff}app,latency_ms,time,note\r"),
+        (&csv, "app,time,latency_s,field_1,50%,95%,99%"),
         (&csv, "Service;Start;Took (s);p95"),
         (iis, "#Fields: date time s-ip cs-uri-stem sc-bytes"),
     ] {
         let (lines, error) = lines_until_error(&format!("{first}{header}\n{}", row("a", "2", "")), std::io::empty());
         assert_eq!((lines.lines().count(), ColumnsChange::of(&error).unwrap().line), (3, 4), "{header}");
     }
-    let outcome = read(format!("{csv}{HEADER}Total,,,\ntime,n/a,n/a,\n{}", row("a", "2", "")), "");
+    let outcome = read(format!("{csv}{HEADER}Total,,,\nservice,n/a,12ms,\n{}", row("a", "2", "")), "");
     assert_eq!((outcome.events.len(), outcome.refused.len()), (2, 2));
     assert_unread(iis.replace("time-taken", "sc-bytes") + iis, "", &["the columns change"]);
 }
