@@ -40,8 +40,6 @@ mod reads;
 mod request;
 mod rollup_cache;
 mod scan;
-#[cfg(test)]
-mod scan_tests;
 mod serve;
 mod settings;
 mod shared;

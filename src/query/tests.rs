@@ -1,5 +1,7 @@
 //! Answers and refusals as clients see them, through the router.
 
+mod scans;
+
 use super::answer::Numbers;
 use super::message::{Answer, AnswerRow, encode_answer};
 use super::state::{HourState, Version};

@@ -196,7 +196,7 @@ fn hours_expire_by_the_longest_prefix_and_stay_away() {
     assert_eq!([count(node, "shop"), count(node, "audit")], [0, 1]);
     node.signal("KILL");
     node.start();
-    let settings = json!({"retention": "2d", "retention_by_prefix": {"au": "forever"}, "revision": 2});
+    let settings = json!({"retention": "2d", "retention_by_prefix": {"au": "forever"}, "window": "1h", "revision": 2});
     assert_eq!(get(node, "/v1/settings").body, settings);
     std::fs::write(&file, &both).unwrap();
     for format in ["ndjson", "binary"] {

@@ -1,8 +1,8 @@
 //! Questions over many apps, shares, changes and quarters as clients see them, through the router.
 
-use super::testing::{Fake, Leaders};
 use crate::domain::{EventTime, Hour, Quarter, Window};
 use crate::http::testing::{ask, send};
+use crate::query::testing::{Fake, Leaders};
 use axum::body::Body;
 use axum::http::{Request, header};
 use proptest::prelude::*;
