@@ -29,6 +29,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     ("rcgen", &["cluster/src/tls/authority.rs"]),
     ("parquet::", &["src/cli/send/parquet.rs", "src/cli/send/input.rs"]),
     ("quick_xml", &["src/ingest/readers/jmeter_xml.rs"]),
+    ("promql_parser", &["src/query/promql/", "src/query/http/prometheus/form.rs"]),
     ("turmoil", &["simulation/"]),
 ];
 

@@ -5,6 +5,7 @@
 
 mod commands;
 pub mod erase;
+mod metrics;
 mod nodes;
 mod settings;
 pub mod starting;
@@ -14,10 +15,10 @@ use super::answers::{ClusterAnswer, DigestAnswer, NodeAnswer, PartitionAnswer, Q
 use super::source::{Progress, Source};
 use crate::http::description::Binary;
 use crate::http::{Endpoints, Problem};
-use crate::metrics::{Exposition, Metrics};
+use crate::metrics::Metrics;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{delete, get, put};
 use axum::{Json, Router};
@@ -41,7 +42,7 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
         .route("/", get(index))
         .route("/healthz", get(health))
         .route("/readyz", get(readiness))
-        .route("/metrics", get(metrics_text))
+        .route("/metrics", get(metrics::metrics_text))
         .route("/v1/cluster", get(cluster))
         .route("/v1/digest", get(digest))
         .route("/v1/quarantine", get(quarantine))
@@ -54,7 +55,7 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(index, health, readiness, metrics_text, cluster, digest, quarantine, quarantined_entry,
+    paths(index, health, readiness, metrics::metrics_text, cluster, digest, quarantine, quarantined_entry,
         nodes::remove, nodes::drain, nodes::undrain),
     tags((name = "operation", description = "What operators ask of a node"))
 )]
@@ -94,25 +95,6 @@ async fn readiness(State(admin): State<Admin>) -> Result<Json<StateAnswer>, Prob
         Ok(()) => Ok(Json(StateAnswer { status: "ready" })),
         Err(reason) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason).retry_after(RETRY_AFTER)),
     }
-}
-
-/// All metrics of this node, as Prometheus text, or as OpenMetrics text if `Accept` prefers it.
-#[utoipa::path(get, path = "/metrics", tag = "operation", responses(
-    (status = 200, description = "Prometheus text 0.0.4 or OpenMetrics 1.0", content(
-        (String = "text/plain"),
-        (String = "application/openmetrics-text")
-    ))
-))]
-async fn metrics_text(State(admin): State<Admin>, headers: HeaderMap) -> Response {
-    admin.metrics.board.show(admin.source.figures().await);
-    metrics_answer(&headers, &admin.metrics)
-}
-
-fn metrics_answer(headers: &HeaderMap, metrics: &Metrics) -> Response {
-    let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
-    let exposition = Exposition::wanted(accept);
-    let headers = [(header::CONTENT_TYPE, exposition.media_type()), (header::VARY, "accept")];
-    (headers, metrics.text(exposition)).into_response()
 }
 
 /// The cluster, as this node knows it.
@@ -335,6 +317,10 @@ mod tests {
             if node == NodeId(7) { Ok(true) } else { Err("no majority".to_owned()) }
         }
 
+        async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String {
+            format!("busiest{{prefix=\"{prefix}\"}} {apps_max}\n")
+        }
+
         async fn figures(&self) -> Figures {
             Figures { log_bytes: 4242, ..Figures::default() }
         }
@@ -407,6 +393,19 @@ mod tests {
         let seen = send(&router(None), request.body(Body::empty()).unwrap()).await;
         assert_eq!(seen.headers[header::CONTENT_TYPE], "application/openmetrics-text; version=1.0.0; charset=utf-8");
         assert!(seen.body.ends_with(b"# EOF\n"));
+    }
+
+    #[tokio::test]
+    async fn metrics_have_apps_for_who_asks_for_them() {
+        let text = async |path| String::from_utf8_lossy(&ask(&router(None), path).await.body).into_owned();
+        assert!(!text("/metrics?module=other").await.contains("busiest"));
+        assert!(text("/metrics?apps=7&prefix=a").await.ends_with("\nbusiest{prefix=\"a\"} 7\n"));
+        let request = Request::get("/metrics?apps=1000").header(header::ACCEPT, "application/openmetrics-text");
+        let seen = send(&router(None), request.body(Body::empty()).unwrap()).await;
+        assert!(seen.body.ends_with(b"\nbusiest{prefix=\"\"} 1000\n# EOF\n"));
+        for wrong in ["/metrics?apps=0", "/metrics?apps=1001", "/metrics?apps=all", "/metrics?apps=1&prefix=%00"] {
+            assert_eq!(ask(&router(None), wrong).await.refusal(), (400, "bad_parameter".to_owned()), "{wrong}");
+        }
     }
 
     #[tokio::test]

@@ -45,6 +45,9 @@ pub trait Source: Send + Sync + 'static {
 
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Figures;
+
+    /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
+    async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;
 }
 
 /// How far the events of a partition are aggregated.

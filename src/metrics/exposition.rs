@@ -22,6 +22,12 @@ impl Exposition {
         }
     }
 
+    /// Adds metrics that are written alike in both formats to a whole text.
+    pub fn extend(self, text: &mut String, more: &str) {
+        let end = if self == Exposition::OpenMetrics { "# EOF\n".len() } else { 0 };
+        text.insert_str(text.len() - end, more);
+    }
+
     /// Its media type.
     pub fn media_type(self) -> &'static str {
         match self {

@@ -132,6 +132,10 @@ impl Source for NodeSource {
         self.cluster.remove_node(node, deadline).await.map_err(|error| error.to_string())
     }
 
+    async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String {
+        self.query.scrape(prefix, apps_max).await
+    }
+
     async fn figures(&self) -> Figures {
         self.exposure.measure();
         let disk_bytes = self.disk_used_bytes().await.unwrap_or(0);

@@ -4,6 +4,7 @@
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
+mod prometheus;
 mod respond;
 mod series;
 mod shortcut;
@@ -49,7 +50,8 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/summary", get(summary))
         .route("/v1/top", get(top::top))
         .route("/v1/series", get(series::series))
-        .with_state(query.clone());
+        .with_state(query.clone())
+        .merge(prometheus::routes(query.clone()));
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
     describe_apps_by_parameter(&mut openapi);

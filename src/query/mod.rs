@@ -36,6 +36,7 @@ mod message;
 mod milliseconds;
 mod overview;
 mod partitions;
+mod promql;
 mod reads;
 mod request;
 mod rollup_cache;

@@ -28,6 +28,8 @@ impl Need {
             {
                 Need::ForItsApps(Right::Read)
             }
+            // Prometheus' API takes long questions as posted forms.
+            (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => Need::ForItsApps(Right::Read),
             (&Method::GET | &Method::HEAD, "/healthz") => Need::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Need::AnyKey,
             (&Method::GET | &Method::HEAD, "/metrics" | "/v1/cluster" | "/v1/digest" | "/v1/settings") => {
@@ -51,5 +53,5 @@ impl Need {
 
 /// Whether a request belongs in the audit.
 pub fn changes_something(method: &Method, need: Need) -> bool {
-    !method.is_safe() && need != Need::ForItsApps(Right::Write)
+    !method.is_safe() && !matches!(need, Need::ForItsApps(Right::Write | Right::Read))
 }

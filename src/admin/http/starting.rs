@@ -1,7 +1,8 @@
 //! The answers of a node that is still starting: it is alive, and what it waits for.
 
+use super::metrics::metrics_answer;
 use super::state::RETRY_AFTER;
-use super::{health, index, metrics_answer};
+use super::{health, index};
 use crate::http::Problem;
 use crate::metrics::Metrics;
 use axum::Router;
@@ -36,7 +37,7 @@ impl Starting {
     /// The routes until the node is ready: `/`, `/healthz` and `/metrics` answer. All others, also `/readyz`, answer what
     /// the node waits for.
     pub fn routes(self, metrics: Metrics) -> Router {
-        let figures = move |headers: HeaderMap| ready(metrics_answer(&headers, &metrics));
+        let figures = move |headers: HeaderMap| ready(metrics_answer(&headers, &metrics, ""));
         let not_ready = move || ready(self.problem());
         Router::new()
             .route("/", get(index))

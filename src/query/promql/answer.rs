@@ -1,0 +1,91 @@
+//! Writes the result of a query as Prometheus does.
+
+use super::columns::Columns;
+use super::evaluate::Evaluation;
+use super::limits::{ANSWER_BYTES_MAX, Budget, Refusal, bad, too_much};
+use super::plan::{Plan, Yields};
+use super::series::{Collector, Series};
+use std::collections::BTreeSet;
+
+/// What was asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// One moment.
+    Instant,
+    /// A range of steps.
+    Range,
+}
+
+impl Shape {
+    /// Refuses a query that cannot have this shape.
+    pub fn check(self, plan: &Plan) -> Result<(), Refusal> {
+        match (self, plan.yields) {
+            (Shape::Range, Yields::Windows(_)) => bad("a graph takes no selector with a range: leave out the brackets"),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The body of the answer, from the series of each read. `warning`: one more than those of the query itself.
+pub fn answer(
+    plan: &Plan,
+    columns: &Columns,
+    (read, budget): (Vec<Vec<Series>>, Budget),
+    shape: Shape,
+    warning: Option<String>,
+) -> Result<String, Refusal> {
+    let mut series = joined(Evaluation { read, times: &columns.times, budget }.of(&plan.root)?)?;
+    let kind = match (shape, plan.yields) {
+        (Shape::Instant, Yields::Scalar) => "scalar",
+        (Shape::Instant, Yields::Vector) => "vector",
+        _ => "matrix",
+    };
+    if kind == "matrix" {
+        series.sort_unstable_by(|one, other| one.labels.cmp(&other.labels));
+    }
+    let mut body = format!(r#"{{"status":"success","data":{{"resultType":"{kind}","result":["#);
+    for (place, one) in series.iter().enumerate() {
+        let values: Vec<_> = one.values.iter().map(|value| value.map(number)).collect();
+        let sample =
+            |(ms, column): &(i64, usize)| Some(format!(r#"{},"{}""#, *ms as f64 / 1e3, values[*column].as_ref()?));
+        let samples = columns.steps.iter().filter_map(sample).collect::<Vec<_>>().join("],[");
+        body += if place > 0 { "," } else { "" };
+        body += &match kind {
+            "scalar" => samples,
+            "vector" => format!(r#"{{"metric":{},"value":[{samples}]}}"#, one.labels.json()),
+            _ => format!(r#"{{"metric":{},"values":[[{samples}]]}}"#, one.labels.json()),
+        };
+        if body.len() > ANSWER_BYTES_MAX {
+            return Err(too_much(ANSWER_BYTES_MAX >> 20, "MiB to answer"));
+        }
+    }
+    body += "]}";
+    let warnings: BTreeSet<_> = plan.warnings.iter().cloned().chain(columns.warnings(plan)).chain(warning).collect();
+    if !warnings.is_empty() {
+        body += &format!(r#","warnings":{}"#, serde_json::json!(warnings));
+    }
+    Ok(body + "}")
+}
+
+/// Joins the series that have equal labels, as the two sides of `or` may at different steps.
+fn joined(series: Vec<Series>) -> Result<Vec<Series>, Refusal> {
+    let mut all = Collector::default();
+    for Series { labels, values } in series {
+        for (joined, value) in all.values(&labels, values.len())?.iter_mut().zip(values) {
+            if value.is_some_and(|value| joined.replace(value).is_some()) {
+                let labels = labels.json();
+                return Err(Refusal::Execution(format!("several series have the labels {labels}: select one metric")));
+            }
+        }
+    }
+    Ok(all.series)
+}
+
+fn number(value: f64) -> String {
+    match value {
+        f64::INFINITY => "+Inf".to_owned(),
+        f64::NEG_INFINITY => "-Inf".to_owned(),
+        _ if value != 0.0 && !(1e-6..1e21).contains(&value.abs()) => format!("{value:e}"),
+        _ => value.to_string(),
+    }
+}

@@ -1,0 +1,36 @@
+//! PromQL over the rollups. Pure: `http::prometheus` does the reading.
+//!
+//! ```text
+//!   text ──▶ syntax ──▶ lower ──▶ Plan ──▶ Columns ──▶ a Reading for each selector ──▶ evaluate ──▶ answer
+//! ```
+//!
+//! A sample is the figure of the window that holds its moment, so a series is a staircase. Steps that stand on the same stair in all
+//! selectors are one *column*, which is computed once.
+
+mod aggregation;
+mod answer;
+mod apps;
+mod catalog;
+mod columns;
+mod evaluate;
+mod exposition;
+mod limits;
+mod lower;
+mod operator;
+mod plan;
+mod reading;
+mod selector;
+mod series;
+mod syntax;
+#[cfg(test)]
+mod tests;
+
+pub use answer::{Shape, answer};
+pub use catalog::{DISTRIBUTION, METRICS};
+pub use columns::{Columns, Steps};
+pub use exposition::exposition;
+pub use limits::{Budget, LISTED_MAX, Refusal, SELECTORS_MAX, TIME_MS_MAX};
+pub use plan::Plan;
+pub use reading::Reading;
+pub use selector::Selector;
+pub use series::{APP, Labels};

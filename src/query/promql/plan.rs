@@ -1,0 +1,82 @@
+//! A query as it is carried out: what is read, and what is computed of that.
+
+use super::aggregation::{Aggregation, Order, Reduce};
+use super::apps::Apps;
+use super::catalog::Kind;
+use super::operator::{Operator, Pairing, SetOperator};
+use super::series::{Labels, Names};
+
+/// A query.
+pub struct Plan {
+    /// What its selectors read.
+    pub reads: Vec<Read>,
+    pub(super) root: Node,
+    pub(super) yields: Yields,
+    /// Whether it has the time of a step in it, so that no two steps are alike.
+    pub(super) tells_time: bool,
+    pub(super) warnings: Vec<String>,
+}
+
+/// The type of a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Yields {
+    Scalar,
+    Vector,
+    /// The windows of a selector with a range of so many ms.
+    Windows(i64),
+}
+
+/// The moment that `@` pins a selector to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Moment {
+    Step,
+    Start,
+    End,
+    /// In ms since the epoch.
+    At(i64),
+}
+
+/// A selector, with what is done to its series while they are read, so that they need not be held.
+#[derive(Debug, Clone)]
+pub struct Read {
+    /// The apps.
+    pub apps: Apps,
+    /// The series of each app.
+    pub kinds: Vec<Kind>,
+    /// The moment whose window is the last one.
+    pub moment: Moment,
+    /// How long before that moment.
+    pub offset_ms: i64,
+    /// How long the windows of a sample are together; 0 for one window.
+    pub range_ms: i64,
+    /// What is made of the figures of these windows. `None`: the windows are merged, and the figure is of that.
+    pub over_time: Option<Reduce>,
+    /// Whether all apps are merged.
+    pub is_total: bool,
+    /// An aggregation of its series that can be done part by part.
+    pub aggregation: Option<Aggregation>,
+}
+
+/// A function of one sample, which may drop it.
+pub type Function = Box<dyn Fn(f64) -> Option<f64> + Send + Sync>;
+
+/// A computation. A scalar is one series without labels that has a value in each column.
+pub enum Node {
+    Number(f64),
+    Time,
+    /// The read at this place.
+    Read(usize),
+    Each(Function, Box<Node>),
+    WithScalar {
+        operator: Operator,
+        series: Box<Node>,
+        scalar: Box<Node>,
+        is_swapped: bool,
+    },
+    Paired(Operator, Pairing, Box<[Node; 2]>),
+    Set(SetOperator, Names, Box<[Node; 2]>),
+    Aggregate(Aggregation, Box<Node>),
+    Sort(Order, Box<Node>),
+    Scalar(Box<Node>),
+    Absent(Labels, Box<Node>),
+}

@@ -1,0 +1,113 @@
+//! Turns the matchers of a selector into apps and figures.
+
+use super::apps::Apps;
+use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
+use super::limits::{Refusal, bad};
+use super::series::{APP, LABELS, Labels, NAME, QUANTILE};
+use super::syntax;
+use promql_parser::label::{MatchOp, Matcher};
+use promql_parser::parser::{Expr, VectorSelector};
+use std::collections::BTreeSet;
+
+/// Quantiles or limits of a selector.
+const CHOICES_MAX: usize = 32;
+
+/// The series that a selector means: each of its kinds for each of its apps.
+#[derive(Debug, Clone)]
+pub struct Selector {
+    /// The apps.
+    pub apps: Apps,
+    /// The matchers of all other labels.
+    others: Vec<Matcher>,
+}
+
+impl Selector {
+    /// Reads a selector that stands alone, as in `match[]`.
+    pub fn parse(text: &str) -> Result<Selector, Refusal> {
+        match syntax::parse(text)? {
+            Expr::VectorSelector(selector) => Selector::of(&selector),
+            _ => bad("match[] takes a selector, such as hourmark_responses{app_id=\"checkout\"}"),
+        }
+    }
+
+    /// That of all series.
+    pub fn all() -> Selector {
+        Selector { apps: Apps::default(), others: Vec::new() }
+    }
+
+    pub(super) fn of(selector: &VectorSelector) -> Result<Selector, Refusal> {
+        if !selector.matchers.or_matchers.is_empty() {
+            return bad("`or` cannot stand within braces: write it between two selectors");
+        }
+        let name = selector.name.iter().map(|name| Matcher::new(MatchOp::Equal, NAME, name));
+        let (apps, others) = name.chain(selector.matchers.matchers.clone()).partition(|matcher| matcher.name == APP);
+        Ok(Selector { apps: Apps(apps), others })
+    }
+
+    /// The metric, if it names one.
+    pub(super) fn name(&self) -> Option<&str> {
+        let named = self.others.iter().find(|matcher| matcher.name == NAME && matcher.op == MatchOp::Equal);
+        named.map(|matcher| matcher.value.as_str())
+    }
+
+    /// Whether it has the distributions of its apps.
+    pub(super) fn has_distribution(&self) -> bool {
+        self.fits(&Labels::default().with(NAME, DISTRIBUTION))
+    }
+
+    /// The series with samples that it has of each app.
+    pub(super) fn kinds(&self) -> Result<Vec<Kind>, Refusal> {
+        let mut kinds = Vec::new();
+        for metric in &METRICS {
+            let all = self.choices(metric)?.into_iter().filter_map(|value| metric.kind(&value));
+            kinds.extend(all.filter(|kind| self.fits(&kind.labels)));
+        }
+        Ok(kinds)
+    }
+
+    /// The labels of all series that it has of each app, but for the app.
+    pub fn listed(&self) -> Result<Vec<Labels>, Refusal> {
+        let distribution = self.has_distribution().then(|| Labels::default().with(NAME, DISTRIBUTION));
+        Ok(self.kinds()?.into_iter().map(|kind| kind.labels).chain(distribution).collect())
+    }
+
+    /// The labels of what `absent` answers: those that one matcher, and no other, sets equal to a value.
+    pub(super) fn absent_labels(&self) -> Result<Labels, Refusal> {
+        let all = || self.apps.0.iter().chain(&self.others).filter(|matcher| matcher.name != NAME);
+        let mut labels = Labels::default();
+        for matcher in all().filter(|matcher| matcher.op == MatchOp::Equal && !matcher.value.is_empty()) {
+            if !LABELS.contains(&matcher.name.as_str()) {
+                return bad(format!("no series has the label {}: select by app_id", matcher.name));
+            }
+            if all().filter(|other| other.name == matcher.name).count() == 1 {
+                labels = labels.with(&matcher.name, &matcher.value);
+            }
+        }
+        Ok(labels)
+    }
+
+    fn fits(&self, labels: &Labels) -> bool {
+        self.others.iter().all(|matcher| matcher.is_match(labels.get(&matcher.name)))
+    }
+
+    /// The usual quantiles or limits of a metric, and those that the selector spells out: any of them can be computed.
+    fn choices(&self, metric: &Metric) -> Result<BTreeSet<String>, Refusal> {
+        let mut values: BTreeSet<String> = metric.usual().iter().map(|value| (*value).to_owned()).collect();
+        let Some((label, _)) = metric.choice else { return Ok(values) };
+        for Matcher { op, value, .. } in self.others.iter().filter(|matcher| matcher.name == label) {
+            match op {
+                MatchOp::Equal if self.name() == Some(metric.name) && metric.kind(value).is_none() => {
+                    let right = if label == QUANTILE { "0 to 1, such as \"0.99\"" } else { "seconds, such as \"0.3\"" };
+                    return bad(format!("{label}={value:?} is no {label}: write {right}"));
+                }
+                MatchOp::Equal => drop(values.insert(value.clone())),
+                MatchOp::Re(_) => values.extend(value.replace(['(', ')', '\\'], "").split('|').map(str::to_owned)),
+                _ => {}
+            }
+        }
+        if values.len() > CHOICES_MAX + metric.usual().len() {
+            return bad(format!("a selector takes at most {CHOICES_MAX} values of {label}"));
+        }
+        Ok(values)
+    }
+}
