@@ -10,6 +10,7 @@ pub mod admin;
 pub mod aggregate;
 pub mod client;
 pub mod config;
+mod dashboard;
 pub mod domain;
 pub mod format;
 pub mod http;

@@ -19,6 +19,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
             "src/query/http",
             "src/admin/http",
             "src/access/http",
+            "src/dashboard/http",
             "src/client",
             "tests/",
         ],

@@ -18,7 +18,7 @@ use crate::metrics::{Exposition, Metrics};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
 use axum::{Json, Router};
 use cluster::{NodeId, PartitionId, PartitionStatus};
@@ -33,12 +33,9 @@ use utoipa::{OpenApi, ToSchema};
 /// Limit for the quarantined entries of an answer.
 const ENTRIES_MAX: usize = 1000;
 
-const INDEX: &str = include_str!("index.html");
-
 /// All routes of this module.
 pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
     let routes = Router::new()
-        .route("/", get(index))
         .route("/healthz", get(health))
         .route("/readyz", get(readiness))
         .route("/metrics", get(metrics_text))
@@ -54,7 +51,7 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(index, health, readiness, metrics_text, cluster, digest, quarantine, quarantined_entry,
+    paths(health, readiness, metrics_text, cluster, digest, quarantine, quarantined_entry,
         nodes::remove, nodes::drain, nodes::undrain),
     tags((name = "operation", description = "What operators ask of a node"))
 )]
@@ -66,14 +63,6 @@ struct StateAnswer {
     /// `ok` or `ready`.
     #[schema(example = "ok")]
     status: &'static str,
-}
-
-/// A page that lists all routes.
-#[utoipa::path(get, path = "/", tag = "operation", responses(
-    (status = 200, description = "A page for people", body = String, content_type = "text/html")
-))]
-async fn index() -> Html<&'static str> {
-    Html(INDEX)
 }
 
 /// Whether the process is alive.
@@ -431,17 +420,6 @@ mod tests {
         assert_eq!(ask(&router, "/v1/quarantine/0/6").await.refusal(), (404, "not_found".to_owned()));
         for (path, name) in [("/v1/quarantine/x/5", "partition"), ("/v1/quarantine/0/-1", "offset")] {
             assert_eq!(ask(&router, path).await.json()["parameter"], name);
-        }
-    }
-
-    #[tokio::test]
-    async fn the_page_names_every_described_path() {
-        let router = router(None);
-        let page = ask(&router, "/").await;
-        assert_eq!(page.headers[header::CONTENT_TYPE], "text/html; charset=utf-8");
-        let page = String::from_utf8_lossy(&page.body).into_owned();
-        for path in ask(&router, "/openapi.json").await.json()["paths"].as_object().unwrap().keys() {
-            assert!(page.contains(path), "{path} is not on the page");
         }
     }
 }

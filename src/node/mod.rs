@@ -214,6 +214,7 @@ impl Node {
             admin,
             erase,
             access::endpoints(gate),
+            crate::dashboard::endpoints(),
         ]));
         let ready = Ready { node_name: cluster.node_name(), http_address, cluster_address: cluster.cluster_address() };
         Ok(Node { ready, cluster, aggregation, store, server })

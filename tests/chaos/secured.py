@@ -110,6 +110,9 @@ def clients(shop: str, stack: contextlib.ExitStack) -> None:
                "--user-data-dir=browser", f"--ignore-certificate-errors-spki-list={subprocess.getoutput(pin)}", "--dump-dom"]
     page = subprocess.run([*browser, f"https://me:{shop}@10.0.0.2:3600/v1/apps"], capture_output=True, text=True, timeout=90, check=True)
     assert '"app_id":"checkout"' in page.stdout, page
+    page = subprocess.run([*browser, "--virtual-time-budget=10000", "https://10.0.0.2:3600/"], capture_output=True, text=True, timeout=90,
+                          check=True)
+    assert "<h2>This cluster needs a key</h2>" in page.stdout, page
 
 
 def misplace(secrets: list[str], admin: str, number: int) -> str:

@@ -174,6 +174,7 @@ def browser() -> None:
     own = """
         const frame = document.documentElement.appendChild(Object.assign(document.createElement("iframe"), {src: "/hourmark"}));
         await new Promise(loaded => frame.onload = loaded);
+        while (!frame.contentDocument.querySelector("main h1")) await new Promise(later => setTimeout(later, 20));
         const links = await Promise.all([...frame.contentDocument.links].map(link => fetch(link.href)));
         const sent = await fetch("/hourmark/v1/events", {method: "POST", body: new Blob([event("own")])});
         return [links.length > 5, links.filter(link => !link.ok).map(link => link.url), (await sent.json()).accepted];"""

@@ -6,11 +6,12 @@ use super::rules::{Need, changes_something};
 use crate::access::allowance::Account;
 use crate::access::key::Right;
 use crate::access::keyring::{Keyring, Table};
+use crate::dashboard;
 use crate::domain::EventTime;
-use crate::http::{Gate, Peer, Problem, Routes};
+use crate::http::{Gate, Peer, Problem, Routes, weight};
 use crate::metrics::AccessMetrics;
 use axum::extract::Request;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use cluster::environment::Environment;
 use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
@@ -141,7 +142,7 @@ impl Gate for KeyGate {
             Ok(account) => account,
             Err(problem) => {
                 self.0.metrics.refused.inc();
-                return ready(problem.into_response()).map(with_challenge).boxed();
+                return ready(refusal(&request, problem)).boxed();
             }
         };
         if let Some(account) = account.as_ref().filter(|account| account.is_limited()) {
@@ -156,13 +157,23 @@ impl Gate for KeyGate {
     }
 }
 
-/// Basic makes a browser ask its user.
-fn with_challenge(mut response: Response) -> Response {
-    if response.status() == StatusCode::UNAUTHORIZED {
-        for challenge in [r#"Basic realm="Hourmark: any user, and a key as the password""#, "Bearer"] {
-            response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-        }
+/// The answer to a request that does not pass. Basic makes a browser ask its user in a dialog; the dashboard has its own form, so
+/// neither the page nor its requests are offered that.
+fn refusal(request: &Request, problem: Problem) -> Response {
+    let mut response = problem.into_response();
+    if response.status() != StatusCode::UNAUTHORIZED {
+        return response;
     }
+    let wants_page = request.method() == Method::GET
+        && request.uri().path() == "/"
+        && weight(request.headers(), &header::ACCEPT, "text/html") > 0.0;
+    if wants_page {
+        response = (StatusCode::UNAUTHORIZED, dashboard::page()).into_response();
+    } else if !request.headers().contains_key("x-requested-with") {
+        let basic = HeaderValue::from_static(r#"Basic realm="Hourmark: any user, and a key as the password""#);
+        response.headers_mut().append(header::WWW_AUTHENTICATE, basic);
+    }
+    response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     response
 }
 

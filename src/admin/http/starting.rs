@@ -1,7 +1,8 @@
 //! The answers of a node that is still starting: it is alive, and what it waits for.
 
 use super::state::RETRY_AFTER;
-use super::{health, index, metrics_answer};
+use super::{health, metrics_answer};
+use crate::dashboard;
 use crate::http::Problem;
 use crate::metrics::Metrics;
 use axum::Router;
@@ -39,7 +40,7 @@ impl Starting {
         let figures = move |headers: HeaderMap| ready(metrics_answer(&headers, &metrics));
         let not_ready = move || ready(self.problem());
         Router::new()
-            .route("/", get(index))
+            .route("/", get(|| ready(dashboard::page())))
             .route("/healthz", get(health))
             .route("/metrics", get(figures))
             .fallback(not_ready.clone())

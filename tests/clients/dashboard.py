@@ -1,0 +1,243 @@
+#!/usr/bin/env python3
+"""Checks the types of the dashboard's scripts, and clicks through it in Chromium.
+
+    TOOLS/python/bin/python tests/clients/dashboard.py TOOLS
+
+TOOLS is where `tests/clients/run install` has put Playwright and TypeScript. Needs chromium, and the binary that HOURMARK_BINARY names.
+"""
+import json
+import re
+import signal
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+from email.message import Message
+from pathlib import Path
+
+from browsing import DAY, HOUR, Event, chromium, cluster, harness, hourmark, now, send, tab
+from playwright.sync_api import Browser, Locator, Page, expect
+
+PORT = 21400
+MARKUP = '<img src=x onerror="document.title=1">&amp; #/?'
+# 2025-03-10T12:00:00Z, a Monday.
+LONG_AGO = 1_741_608_000_000
+SLOWEST_FIRST = ["checkout", "search", "cart", MARKUP]
+
+
+def two_weeks(at: int) -> list[Event]:
+    """Checkout takes three times as long as a week before, cart half as long, and search as long."""
+    before_and_after = {"checkout": (100, 300), "cart": (40, 20), "search": (50, 50)}
+    return [(app, at - weeks * 7 * DAY, times[1 - weeks]) for app, times in before_and_after.items() for weeks in (0, 1) for _ in range(40)]
+
+
+def click(page: Page, name: str) -> None:
+    page.get_by_role("link", name=name, exact=True).click()
+
+
+def names(page: Page) -> Locator:
+    return page.locator("tbody th a")
+
+
+def tile(page: Page, label: str) -> Locator:
+    return page.locator(".tile").filter(has=page.get_by_text(label, exact=True)).locator(".value")
+
+
+def skip_pause(page: Page) -> None:
+    """The page asks at once, as when its tab comes back into view."""
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+
+
+def a_new_user_finds_what_got_slower_in_an_old_file(page: Page, url: str) -> None:
+    page.goto(url)
+    expect(page.locator(".message")).to_contain_text(f"hourmark send events.ndjson --server {url}")
+    send(url, two_weeks(LONG_AGO))
+    skip_pause(page)
+    click(page, "Show the latest: 7 days up to Mon 10 Mar 2025")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
+    expect(page.locator(".coverage")).to_contain_text("Mon 3 Mar 2025, 14:00 – Mon 10 Mar 2025, 14:00 · Europe/Paris")
+    click(page, "Which got slower this week?")
+    expect(page.get_by_role("heading", name="1 of 3 apps got slower")).to_be_visible()
+    expect(page.locator("tbody td")).to_have_text(["↑3× slower", "100 ms", "300 ms", "", "40", "40"])
+    click(page, "Faster")
+    expect(names(page)).to_have_text(["cart"])
+    click(page, "24h")
+    expect(page.get_by_role("heading", name="Nothing to compare with")).to_be_visible()
+
+
+def ranges_are_those_of_the_zone(page: Page, url: str) -> None:
+    page.goto(f"{url}/#range=24h")
+    # Clocks in Paris went forward on that day.
+    page.get_by_label("Last day").fill("2025-03-30")
+    expect(page.locator(".coverage")).to_contain_text("Sat 29 Mar 2025, 23:00 – Mon 31 Mar 2025, 00:00")
+    click(page, "Europe/Paris")
+    click(page, "Earlier")
+    expect(page.locator(".coverage")).to_contain_text("Fri 28 Mar 2025, 22:00 – Sat 29 Mar 2025, 22:00 · UTC")
+    page.goto(f"{url}/#until=2025-03-10T12:20:00Z&tz=Asia/Kolkata")
+    expect(page.locator(".coverage")).to_contain_text("Mon 10 Mar 2025, 17:30 – 18:30 · Asia/Kolkata · in whole hours")
+
+
+def apps_are_sorted_and_searched_and_links_keep_that(page: Page, url: str) -> None:
+    send(url, [*two_weeks(now()), (MARKUP, now(), 12.75)])
+    page.goto(f"{url}/#range=never&by=nothing&tz=Nowhere&until=x&rows=0")
+    expect(names(page)).to_have_text(SLOWEST_FIRST)
+    expect(page.locator("tbody tr").first.locator("td")).to_have_text(["40", *["300 ms"] * 4, "↑3× slower", ""])
+    expect(tile(page, "Events")).to_have_text("121")
+    click(page, "Median")
+    expect(page.locator("th[aria-sort=descending]")).to_have_text("Median")
+    page.keyboard.press("Enter")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[::-1])
+    page.keyboard.press("/")
+    page.keyboard.type("CH")
+    expect(names(page)).to_have_text(["search", "checkout"])
+    page.go_back()
+    expect(page.get_by_role("searchbox")).to_have_value("")
+    page.go_forward()
+    click(page, "Switch to dark")
+    page.reload()
+    expect(names(page)).to_have_text(["search", "checkout"])
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+    page.get_by_role("searchbox").fill("nobody")
+    click(page, "Show all apps")
+    page.get_by_label("Least number of events").select_option("30")
+    expect(names(page)).to_have_text(["cart", "search", "checkout"])
+
+
+def an_app_of_one_event_and_any_name_is_live(page: Page, url: str) -> None:
+    page.goto(url)
+    click(page, MARKUP)
+    expect(page).to_have_title(f"{MARKUP} · Hourmark")
+    expect(page.locator("h1 bdi")).to_have_text(MARKUP)
+    expect(page.locator("img")).to_have_count(0)
+    expect(tile(page, "p99")).to_have_text("12.8 ms")
+    page.get_by_role("slider").focus()
+    send(url, [(MARKUP, now() - 3 * HOUR, 2500)])
+    expect(tile(page, "Events")).to_have_text("2")
+    page.keyboard.press("Home")
+    expect(page.get_by_role("slider")).to_have_attribute("aria-valuetext", re.compile("median 2.5 s, p95 2.5 s, p99 2.5 s, 1 event$"))
+    expect(page.get_by_role("table", name="Hours").locator("tbody tr")).to_have_count(2)
+    page.goto(f"{url}/#app=checkout&range=7d&until=2025-03-11")
+    expect(page.locator("figcaption")).to_contain_text("p95 last week 100 ms")
+    click(page, "Mon 10 Mar 2025")
+    expect(page.locator("tbody th")).to_have_text(["Mon 10 Mar 2025, 13:00 – 14:00"])
+    page.goto(f"{url}/#app=check")
+    expect(page.get_by_role("heading", name="There is no such app")).to_be_visible()
+
+
+def long_lists_grow_and_all_views_fit_a_phone(page: Page, url: str) -> None:
+    send(url, [(f"{'long-' * 30}{number}", now(), 1) for number in range(40)])
+    page.set_viewport_size({"width": 360, "height": 700})
+    page.goto(url)
+    expect(names(page)).to_have_count(25)
+    click(page, "Show more")
+    expect(names(page)).to_have_count(44)
+    for place, table in ("", "Apps"), ("view=changes", "Changes"), (f"app={'long-' * 30}0", "Hours"), ("view=cluster", "Nodes"):
+        page.goto(f"{url}/#{place}")
+        expect(page.get_by_role("table", name=table)).to_be_visible()
+        assert page.evaluate("document.documentElement.scrollWidth") == 360, place
+
+
+def refusal_of(url: str, headers: dict[str, str]) -> tuple[int, Message, bytes]:
+    try:
+        urllib.request.urlopen(urllib.request.Request(url, headers=headers))
+    except urllib.error.HTTPError as error:
+        return error.code, error.headers, error.read()
+    raise AssertionError(f"{url} answers without a key")
+
+
+def sign_in(page: Page, key: str) -> None:
+    page.get_by_label("Key", exact=True).fill(key)
+    page.keyboard.press("Enter")
+
+
+def a_closed_cluster_asks_for_a_key(page: Page, url: str) -> None:
+    def create(arguments: str) -> str:
+        return str(json.loads(hourmark(url, "key", "create", *arguments.split(), "-o", "json"))["secret"])
+
+    with urllib.request.urlopen(url) as answer:
+        policy, open_page = answer.headers["Content-Security-Policy"], answer.read()
+    writer, tenant = create("writer --can write"), create("tenant --can read --apps ca*")
+    reader, admin = create("reader --can read"), create("ops --can admin")
+    status, headers, body = refusal_of(url, {"Accept": "text/html"})
+    assert (status, headers.get_all("WWW-Authenticate"), headers["Content-Security-Policy"], body) == (401, ["Bearer"], policy, open_page)
+    assert refusal_of(f"{url}/v1/top", {"X-Requested-With": "fetch"})[1].get_all("WWW-Authenticate") == ["Bearer"]
+    assert refusal_of(f"{url}/v1/top", {"Accept": "text/html"})[1]["WWW-Authenticate"].startswith("Basic")
+
+    page.goto(url)
+    for key, words in ("wrong", "The key is wrong"), (writer, "needs a key that can read"):
+        sign_in(page, key)
+        expect(page.get_by_role("alert")).to_contain_text(words)
+    sign_in(page, tenant)
+    expect(names(page)).to_have_text(["cart"])
+    click(page, "Cluster")
+    page.reload()
+    expect(page.get_by_role("heading", name="This key does not show the cluster")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 0 and tenant not in page.url
+    page.get_by_role("button", name="Sign out").click()
+    page.get_by_label("Remember it on this device").check()
+    sign_in(page, reader)
+    expect(page.get_by_text("Only an admin key")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 1
+    hourmark(url, "key", "remove", "reader", "--key", admin)
+    skip_pause(page)
+    sign_in(page, admin)
+    expect(page.get_by_text("No entry of this node's logs was set aside")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 0
+
+
+def failures_are_shown_and_numbers_stay(page: Page, nodes: harness.Cluster) -> None:
+    first, second, third = nodes.nodes
+    send(first.url, two_weeks(now()))
+    page.goto(f"{first.url}/#view=cluster")
+    expect(tile(page, "Nodes up")).to_have_text("3 of 3")
+    third.kill()
+    expect(tile(page, "Nodes up")).to_have_text("2 of 3")
+    expect(page.get_by_role("table", name="Nodes").get_by_role("row", name="node-3")).to_contain_text("down")
+    second.process.send_signal(signal.SIGSTOP)
+    click(page, "Apps")
+    expect(page.get_by_role("status")).to_contain_text("These numbers are this node's own")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
+    second.process.send_signal(signal.SIGCONT)
+    expect(page.get_by_role("status")).to_be_empty()
+    first.kill()
+    skip_pause(page)
+    expect(page.get_by_role("status")).to_contain_text("The node does not answer. These numbers are from")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
+
+
+def a_starting_node_says_what_it_waits_for(page: Page, nodes: harness.Cluster) -> None:
+    newcomer = harness.Node(4, PORT + 40, f"{nodes.directory}/data-4", [f"127.0.0.1:{nodes.nodes[1].http + 1}"])
+    nodes.nodes.append(newcomer)
+    newcomer.start()
+    deadline = time.monotonic() + 60
+    while "opening its files" in (harness.get(f"{newcomer.url}/readyz")[1] or {"detail": "opening its files"})["detail"]:
+        assert time.monotonic() < deadline, "the node does not come as far as joining"
+    page.goto(newcomer.url)
+    expect(page.get_by_role("heading", name="The node is starting")).to_be_visible()
+
+
+def click_through(browser: Browser) -> None:
+    with cluster(1, PORT) as alone:
+        for check in (a_new_user_finds_what_got_slower_in_an_old_file, ranges_are_those_of_the_zone,
+                      apps_are_sorted_and_searched_and_links_keep_that, an_app_of_one_event_and_any_name_is_live,
+                      long_lists_grow_and_all_views_fit_a_phone, a_closed_cluster_asks_for_a_key):
+            with tab(browser, timezone_id="Europe/Paris") as page:
+                check(page, alone.urls[0])
+            harness.say(f"{check.__name__}: holds")
+    with cluster(3, PORT + 10, "--request-deadline", "2s") as nodes:
+        for failure in failures_are_shown_and_numbers_stay, a_starting_node_says_what_it_waits_for:
+            with tab(browser) as page:
+                failure(page, nodes)
+            harness.say(f"{failure.__name__}: holds")
+
+
+def main() -> None:
+    project = Path(harness.ROOT, "src/dashboard/page/jsconfig.json")
+    with subprocess.Popen([Path(sys.argv[1], "node_modules/.bin/tsc"), "--project", project]) as types, chromium() as browser:
+        click_through(browser)
+    assert types.returncode == 0, "the types of the scripts do not hold"
+
+
+if __name__ == "__main__":
+    main()
