@@ -5,7 +5,6 @@
 
 TOOLS is where `tests/clients/run install` has put Playwright and TypeScript. Needs chromium, and the binary that HOURMARK_BINARY names.
 """
-import json
 import re
 import signal
 import subprocess
@@ -16,7 +15,7 @@ import urllib.request
 from email.message import Message
 from pathlib import Path
 
-from browsing import DAY, HOUR, Event, chromium, cluster, harness, hourmark, now, send, tab
+from browsing import DAY, HOUR, chromium, cluster, harness, hourmark, now, send, tab
 from playwright.sync_api import Browser, Locator, Page, expect
 
 PORT = 21400
@@ -26,7 +25,7 @@ LONG_AGO = 1_741_608_000_000
 SLOWEST_FIRST = ["checkout", "search", "cart", MARKUP]
 
 
-def two_weeks(at: int) -> list[Event]:
+def two_weeks(at: int) -> list[tuple[str, int, float]]:
     """Checkout takes three times as long as a week before, cart half as long, and search as long."""
     before_and_after = {"checkout": (100, 300), "cart": (40, 20), "search": (50, 50)}
     return [(app, at - weeks * 7 * DAY, times[1 - weeks]) for app, times in before_and_after.items() for weeks in (0, 1) for _ in range(40)]
@@ -50,7 +49,7 @@ def skip_pause(page: Page) -> None:
 
 
 def a_new_user_finds_what_got_slower_in_an_old_file(page: Page, url: str) -> None:
-    page.goto(url)
+    page.goto(f"{url}/#tz=Europe/Paris")
     expect(page.locator(".message")).to_contain_text(f"hourmark send events.ndjson --server {url}")
     send(url, two_weeks(LONG_AGO))
     skip_pause(page)
@@ -67,11 +66,13 @@ def a_new_user_finds_what_got_slower_in_an_old_file(page: Page, url: str) -> Non
 
 
 def ranges_are_those_of_the_zone(page: Page, url: str) -> None:
-    page.goto(f"{url}/#range=24h")
+    page.goto(f"{url}/#range=24h&tz=Europe/Paris")
     # Clocks in Paris went forward on that day.
     page.get_by_label("Last day").fill("2025-03-30")
     expect(page.locator(".coverage")).to_contain_text("Sat 29 Mar 2025, 23:00 – Mon 31 Mar 2025, 00:00")
     click(page, "Europe/Paris")
+    expect(page.locator(".coverage")).to_contain_text("Sun 30 Mar 2025, 07:00 – Mon 31 Mar 2025, 07:00 · Asia/Tokyo")
+    click(page, "Asia/Tokyo")
     click(page, "Earlier")
     expect(page.locator(".coverage")).to_contain_text("Fri 28 Mar 2025, 22:00 – Sat 29 Mar 2025, 22:00 · UTC")
     page.goto(f"{url}/#until=2025-03-10T12:20:00Z&tz=Asia/Kolkata")
@@ -117,7 +118,7 @@ def an_app_of_one_event_and_any_name_is_live(page: Page, url: str) -> None:
     page.keyboard.press("Home")
     expect(page.get_by_role("slider")).to_have_attribute("aria-valuetext", re.compile("median 2.5 s, p95 2.5 s, p99 2.5 s, 1 event$"))
     expect(page.get_by_role("table", name="Hours").locator("tbody tr")).to_have_count(2)
-    page.goto(f"{url}/#app=checkout&range=7d&until=2025-03-11")
+    page.goto(f"{url}/#app=checkout&range=7d&until=2025-03-11&tz=Europe/Paris")
     expect(page.locator("figcaption")).to_contain_text("p95 last week 100 ms")
     click(page, "Mon 10 Mar 2025")
     expect(page.locator("tbody th")).to_have_text(["Mon 10 Mar 2025, 13:00 – 14:00"])
@@ -153,7 +154,7 @@ def sign_in(page: Page, key: str) -> None:
 
 def a_closed_cluster_asks_for_a_key(page: Page, url: str) -> None:
     def create(arguments: str) -> str:
-        return str(json.loads(hourmark(url, "key", "create", *arguments.split(), "-o", "json"))["secret"])
+        return hourmark(url, "key", "create", *arguments.split()).strip()
 
     with urllib.request.urlopen(url) as answer:
         policy, open_page = answer.headers["Content-Security-Policy"], answer.read()
@@ -222,7 +223,8 @@ def click_through(browser: Browser) -> None:
         for check in (a_new_user_finds_what_got_slower_in_an_old_file, ranges_are_those_of_the_zone,
                       apps_are_sorted_and_searched_and_links_keep_that, an_app_of_one_event_and_any_name_is_live,
                       long_lists_grow_and_all_views_fit_a_phone, a_closed_cluster_asks_for_a_key):
-            with tab(browser, timezone_id="Europe/Paris") as page:
+            # Where clocks are never changed, a week before now is always 168 hours before.
+            with tab(browser, timezone_id="Asia/Tokyo") as page:
                 check(page, alone.urls[0])
             harness.say(f"{check.__name__}: holds")
     with cluster(3, PORT + 10, "--request-deadline", "2s") as nodes:

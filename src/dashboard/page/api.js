@@ -47,10 +47,13 @@ export function server() {
 /** @param {string} path @param {Question} question @param {AbortSignal} [signal] @returns {Promise<any>} */
 export async function get(path, question, signal) {
   const url = new URL(path, server());
-  Object.entries(question).filter(([, value]) => value !== "").forEach(([name, value]) => url.searchParams.set(name, String(value)));
+  Object.entries(question)
+    .filter(([, value]) => value !== "")
+    .forEach(([name, value]) => url.searchParams.set(name, String(value)));
   // With `X-Requested-With` the node's 401 does not open the browser's dialog.
-  const headers = { Accept: "application/json", "X-Requested-With": "fetch", ...session.key && { Authorization: `Bearer ${session.key}` } };
-  const limits = [AbortSignal.timeout(ANSWER_MS_MAX), ...signal ? [signal] : []];
+  const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch" });
+  if (session.key) headers.set("Authorization", `Bearer ${session.key}`);
+  const limits = [AbortSignal.timeout(ANSWER_MS_MAX), ...(signal ? [signal] : [])];
   const response = await fetch(url, { headers, signal: AbortSignal.any(limits) }).catch(() => undefined);
   const body = await response?.json().catch(() => undefined);
   signal?.throwIfAborted();
@@ -77,7 +80,16 @@ export async function ask(path, question, signal) {
 function probe() {
   if (session.isProbing) return;
   session.isProbing = true;
-  get("v1/apps", { limit: 1 }).then(() => { session.isLocal = false; }, () => {}).finally(() => { session.isProbing = false; });
+  get("v1/apps", { limit: 1 })
+    .then(
+      () => {
+        session.isLocal = false;
+      },
+      () => {},
+    )
+    .finally(() => {
+      session.isProbing = false;
+    });
 }
 
 /** No answer instead of a refusal with this status. @template T @param {number} status @param {Promise<T>} answer */

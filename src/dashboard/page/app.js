@@ -20,28 +20,53 @@ function timesOfHour(hour) {
 
 /** @param {Numbers} numbers */
 function numberCells(numbers) {
-  return [h("td.number", {}, whole(numbers.count)),
+  return [
+    h("td.number", {}, whole(numbers.count)),
     FIGURE_NAMES.map(name => h(`td.number.${name === "p95" ? "main" : "wide"}`, {}, time(FIGURES[name].of(numbers)))),
-    h("td.number.wide", {}, time(numbers.max_ms))];
+    h("td.number.wide", {}, time(numbers.max_ms)),
+  ];
 }
 
 function numberHeads() {
-  return [head("Events"), FIGURE_NAMES.map(name => head(FIGURES[name].label, name === "p95" ? "number" : "number.wide")), head("Max", "number.wide")];
+  return [
+    head("Events"),
+    FIGURE_NAMES.map(name => head(FIGURES[name].label, name === "p95" ? "number" : "number.wide")),
+    head("Max", "number.wide"),
+  ];
 }
 
 /** @param {HourAnswer[]} hours */
 function hoursCard(hours) {
-  const rows = hours.toReversed().map(hour => h("tr", {}, h("th.period", { scope: "row" }, span(timesOfHour(hour))), numberCells(hour),
-    h("td.number.wide", {}, status(STATE_TONES[hour.state], hour.late ? `${hour.state}, ${whole(hour.late)} late` : hour.state))));
+  const rows = hours
+    .toReversed()
+    .map(hour =>
+      h(
+        "tr",
+        {},
+        h("th.period", { scope: "row" }, span(timesOfHour(hour))),
+        numberCells(hour),
+        h("td.number.wide", {}, status(STATE_TONES[hour.state], hour.late ? `${hour.state}, ${whole(hour.late)} late` : hour.state)),
+      ),
+    );
   return card("Hours", null, table("Hours", [head("Hour", "period"), numberHeads(), head("State", "number.wide")], rows));
 }
 
 /** @param {Point[]} days */
 function daysCard(days) {
-  const rows = days.toReversed().map(day => h("tr", {},
-    h("th.period", { scope: "row" },
-      h("a", { href: link({ range: "24h", until: until(Date.parse(day.to)) }), title: span(day) }, dayName(Date.parse(day.from)))),
-    numberCells(day)));
+  const rows = days
+    .toReversed()
+    .map(day =>
+      h(
+        "tr",
+        {},
+        h(
+          "th.period",
+          { scope: "row" },
+          h("a", { href: link({ range: "24h", until: until(Date.parse(day.to)) }), title: span(day) }, dayName(Date.parse(day.from))),
+        ),
+        numberCells(day),
+      ),
+    );
   return card("Days", null, table("Days", [head("Day", "period"), numberHeads()], rows));
 }
 
@@ -49,15 +74,28 @@ function daysCard(days) {
 function runningHour(hours) {
   const hour = hours.find(hour => Date.parse(hour.hour) === Math.floor(Date.now() / HOUR) * HOUR);
   const figures = hour && FIGURE_NAMES.map(name => h("span", {}, `${FIGURES[name].label} `, h("b", {}, time(FIGURES[name].of(hour)))));
-  return h("p.card.running", {}, status(hour ? "good" : "plain", "This hour"),
-    hour ? [h("b", {}, counted(hour.count, "event")), figures] : h("span", {}, "no events so far"));
+  return h(
+    "p.card.running",
+    {},
+    status(hour ? "good" : "plain", "This hour"),
+    hour ? [h("b", {}, counted(hour.count, "event")), figures] : h("span", {}, "no events so far"),
+  );
 }
 
-/** The curves of a week before, moved onto these. @param {Question} app @param {Times} times @param {SummaryAnswer} summary @param {AbortSignal} signal */
+/**
+ * The curves of a week before, moved onto these.
+ * @param {Question} app
+ * @param {Times} times
+ * @param {SummaryAnswer} summary
+ * @param {AbortSignal} signal
+ */
 async function lastWeek(app, times, summary, signal) {
   // Not always 168 hours: clocks get changed.
   const shift = summary.compared ? Date.parse(summary.to) - Date.parse(summary.compared.to) : 7 * DAY;
-  const moved = (/** @type {Times} */ { from, to }, /** @type {number} */ by) => ({ from: iso(Date.parse(from) + by), to: iso(Date.parse(to) + by) });
+  const moved = (/** @type {Times} */ { from, to }, /** @type {number} */ by) => ({
+    from: iso(Date.parse(from) + by),
+    to: iso(Date.parse(to) + by),
+  });
   /** @type {SeriesAnswer} */
   const { points } = await ask("v1/series", { ...app, ...moved(times, -shift) }, signal);
   return points.map(point => ({ ...point, ...moved(point, shift) }));
@@ -83,10 +121,13 @@ export async function* appView(place, signal) {
   const earlier = await lastWeek(stepped, series, summary, signal);
   yield [
     title(coverage(summary)),
-    h("dl.tiles.six", {},
+    h(
+      "dl.tiles.six",
+      {},
       tile("Events", compact(summary.count), summary.change ? `${compact(summary.change.before.count)} last week` : "none a week before"),
       FIGURE_NAMES.map(name => figureTile(name, summary, summary.change)),
-      tile("Slowest", time(summary.max_ms), `fastest ${duration(summary.min_ms).join(" ")}`)),
+      tile("Slowest", time(summary.max_ms), `fastest ${duration(summary.min_ms).join(" ")}`),
+    ),
     !place.until && runningHour(hours),
     h("div.tall", {}, card(`Response times, ${RANGES[range].words}`, null, bandChart({ series, earlier, chosen: summary }))),
     days ? daysCard(days.points) : hoursCard(hours),

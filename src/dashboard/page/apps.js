@@ -28,9 +28,17 @@ export function rowsOf(place) {
 /** The foot of a list of apps. @param {TopAnswer} top */
 export function moreRows(top) {
   const shown = top.apps.length;
-  return shown < top.app_count && h("footer", {}, h("span", {}, `${whole(shown)} of ${counted(top.app_count, "app")}`),
-    shown < ROWS_MAX ? h("a", { href: link({ rows: String(Math.min(ROWS_MAX, Math.max(100, 2 * shown))) }) }, "Show more")
-      : h("span", {}, "Search or sort to see the others"));
+  return (
+    shown < top.app_count &&
+    h(
+      "footer",
+      {},
+      h("span", {}, `${whole(shown)} of ${counted(top.app_count, "app")}`),
+      shown < ROWS_MAX
+        ? h("a", { href: link({ rows: String(Math.min(ROWS_MAX, Math.max(100, 2 * shown))) }) }, "Show more")
+        : h("span", {}, "Search or sort to see the others"),
+    )
+  );
 }
 
 /** @param {Place} place */
@@ -43,8 +51,11 @@ function sorting(place) {
 function sortingHead(place, by, label, classes) {
   const now = sorting(place);
   const [isSorted, isAscending] = [now.by === by, now.order === "asc"];
-  return h(`th.${classes}`, { scope: "col", "aria-sort": isSorted && (isAscending ? "ascending" : "descending") },
-    h("a", { href: link({ by, order: isSorted ? (isAscending ? "desc" : "asc") : "" }) }, label));
+  return h(
+    `th.${classes}`,
+    { scope: "col", "aria-sort": isSorted && (isAscending ? "ascending" : "descending") },
+    h("a", { href: link({ by, order: isSorted ? (isAscending ? "desc" : "asc") : "" }) }, label),
+  );
 }
 
 /** @param {Place} place @param {TopAnswer} top */
@@ -54,39 +65,72 @@ function appsTable(place, top) {
   const main = FIGURE_NAMES.find(name => name === by) ?? "p95";
   const classes = (/** @type {FigureName} */ name) => `number.${name === main ? "main" : "wide"}`;
   const heads = [
-    sortingHead(place, "name", "App", "name"), sortingHead(place, "count", "Events", "number.wide"),
+    sortingHead(place, "name", "App", "name"),
+    sortingHead(place, "count", "Events", "number.wide"),
     FIGURE_NAMES.map(name => sortingHead(place, name, FIGURES[name].label, classes(name))),
-    sortingHead(place, "p95_change", "p95 vs. last week", "number.versus"), head("p95 over 24 hours", "curve"),
+    sortingHead(place, "p95_change", "p95 vs. last week", "number.versus"),
+    head("p95 over 24 hours", "curve"),
   ];
-  const rows = top.apps.map(app => h("tr", {},
-    appCell(app.app_id, {}), h("td.number.wide", {}, whole(app.count)),
-    FIGURE_NAMES.map(name => h(`td.${classes(name)}`, {}, time(FIGURES[name].of(app)))),
-    h("td.number", {}, changeBadge(app.change && FIGURES.p95.change(app.change))), h("td.curve", {}, sparkline(app.curve ?? []))));
-  return card(counted(top.app_count, "app"),
-    [h("a.lead", { href: link({ view: "changes", range: "", by: "", order: "" }) }, "Which got slower this week?"), leastEvents(place.min || "1")],
-    table("Apps", heads, rows), moreRows(top));
+  const rows = top.apps.map(app =>
+    h(
+      "tr",
+      {},
+      appCell(app.app_id, {}),
+      h("td.number.wide", {}, whole(app.count)),
+      FIGURE_NAMES.map(name => h(`td.${classes(name)}`, {}, time(FIGURES[name].of(app)))),
+      h("td.number", {}, changeBadge(app.change && FIGURES.p95.change(app.change))),
+      h("td.curve", {}, sparkline(app.curve ?? [])),
+    ),
+  );
+  return card(
+    counted(top.app_count, "app"),
+    [
+      h("a.lead", { href: link({ view: "changes", range: "", by: "", order: "" }) }, "Which got slower this week?"),
+      leastEvents(place.min || "1"),
+    ],
+    table("Apps", heads, rows),
+    moreRows(top),
+  );
 }
 
 /** @param {Place} place @param {TopAnswer} top @param {Numbers} total @param {SeriesAnswer | undefined} series */
 function totals(place, top, total, series) {
   const seconds = (Math.min(Date.parse(top.to), Date.now()) - Date.parse(top.from)) / 1000;
-  const perMinute = Math.round(60 * total.count / Math.max(seconds, 60));
-  return h("div.overview", {},
-    h("dl.tiles", {}, tile("Events", compact(total.count), perMinute ? `${compact(perMinute)} a minute` : "less than one a minute"),
-      figureTile("median", total, top.change), figureTile("p95", total, top.change), figureTile("p99", total, top.change)),
-    card(`${place.search ? "These" : "All"} apps together, ${RANGES[curveRange(place)].words}`, null,
-      series ? bandChart({ series, chosen: top }) : h("div.chart.pending", {})));
+  const perMinute = Math.round((60 * total.count) / Math.max(seconds, 60));
+  return h(
+    "div.overview",
+    {},
+    h(
+      "dl.tiles",
+      {},
+      tile("Events", compact(total.count), perMinute ? `${compact(perMinute)} a minute` : "less than one a minute"),
+      figureTile("median", total, top.change),
+      figureTile("p95", total, top.change),
+      figureTile("p99", total, top.change),
+    ),
+    card(
+      `${place.search ? "These" : "All"} apps together, ${RANGES[curveRange(place)].words}`,
+      null,
+      series ? bandChart({ series, chosen: top }) : h("div.chart.pending", {}),
+    ),
+  );
 }
 
 /** @type {View} */
 export async function* appsView(place, signal) {
   const selection = { contains: place.search, q: QUANTILES };
   /** @type {TopAnswer} */
-  const top = await ask("v1/top",
-    { ...during(place), ...selection, ...sorting(place), limit: rowsOf(place), count_min: place.min, compare: "week", curve: "p95" }, signal);
+  const top = await ask(
+    "v1/top",
+    { ...during(place), ...selection, ...sorting(place), limit: rowsOf(place), count_min: place.min, compare: "week", curve: "p95" },
+    signal,
+  );
   const words = RANGES[rangeOf(place)].words;
-  const title = heading(place.search ? `Apps with “${place.search}”` : `Apps${place.until ? "" : ` in the last ${words}`}`,
-    coverage(top), rangeControls(place));
+  const title = heading(
+    place.search ? `Apps with “${place.search}”` : `Apps${place.until ? "" : ` in the last ${words}`}`,
+    coverage(top),
+    rangeControls(place),
+  );
   const { total } = top;
   if (!total) return yield [title, await nothingHere(place, signal)];
 

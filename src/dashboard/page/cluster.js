@@ -25,34 +25,63 @@ export function healthOf({ nodes, partitions }) {
 function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, settings }) {
   const outOf = (/** @type {number} */ count, /** @type {number} */ all) => amount([whole(count), `of ${whole(all)}`]);
   const lags = partitions.flatMap(partition => partition.lag_events ?? []);
-  return h("dl.tiles.four", {},
-    tile("Nodes up", outOf(nodes.filter(node => node.alive).length, nodes.length),
-      `${counted(Math.min(settings.replication_factor, nodes.length), "replica")} of each partition`),
-    tile("Partitions with a leader", outOf(partitions.filter(partition => partition.leader !== null).length, partitions.length),
-      "these take events"),
-    tile("Lag", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "in the log, not yet in rollups"),
-    tile("Disk", disk === null ? "–" : amount(bytes(disk)), `on ${nodes.find(node => node.id === node_id)?.name ?? "this node"}`));
+  return h(
+    "dl.tiles.four",
+    {},
+    tile(
+      "Nodes up",
+      outOf(nodes.filter(node => node.alive).length, nodes.length),
+      `${counted(Math.min(settings.replication_factor, nodes.length), "replica")} of each partition`,
+    ),
+    tile(
+      "Partitions with a leader",
+      outOf(partitions.filter(partition => partition.leader !== null).length, partitions.length),
+      "only those take events",
+    ),
+    tile("Lag", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "not yet in stored rollups"),
+    tile("Disk", disk === null ? "–" : amount(bytes(disk)), `on ${nodes.find(node => node.id === node_id)?.name ?? "this node"}`),
+  );
 }
 
 /** @param {ClusterAnswer} cluster */
 function nodesCard({ nodes, node_id, partitions }) {
-  const heads = [head("Node", "name"), head("State", "text"), head("Address", "text.wide"), head("Version", "text.wide"), head("Leads"),
-    head("Replicas", "number.wide")];
-  return card("Nodes", null, table("Nodes", heads, nodes.map(node => {
-    const isActive = node.standing === "active";
-    const state = `${node.alive ? "up" : "down"}${isActive ? "" : `, ${node.standing}`}`;
-    return h("tr", {}, h("th.name", { scope: "row" }, h("bdi", {}, node.name), node.id === node_id && h("span.tag", {}, "this node")),
-      h("td", {}, status(node.alive ? (isActive ? "good" : "warn") : "bad", state)),
-      h("td.wide", {}, node.http_addr), h("td.wide", {}, node.version ?? "–"),
-      h("td.number", {}, whole(partitions.filter(partition => partition.leader === node.id).length)),
-      h("td.number.wide", {}, whole(partitions.filter(partition => partition.replicas.includes(node.id)).length)));
-  })));
+  const heads = [
+    head("Node", "name"),
+    head("State", "text"),
+    head("Address", "text.wide"),
+    head("Version", "text.wide"),
+    head("Leads"),
+    head("Replicas", "number.wide"),
+  ];
+  return card(
+    "Nodes",
+    null,
+    table(
+      "Nodes",
+      heads,
+      nodes.map(node => {
+        const isActive = node.standing === "active";
+        const state = `${node.alive ? "up" : "down"}${isActive ? "" : `, ${node.standing}`}`;
+        return h(
+          "tr",
+          {},
+          h("th.name", { scope: "row" }, h("bdi", {}, node.name), node.id === node_id && h("span.tag", {}, "this node")),
+          h("td", {}, status(node.alive ? (isActive ? "good" : "warn") : "bad", state)),
+          h("td.wide", {}, node.http_addr),
+          h("td.wide", {}, node.version ?? "–"),
+          h("td.number", {}, whole(partitions.filter(partition => partition.leader === node.id).length)),
+          h("td.number.wide", {}, whole(partitions.filter(partition => partition.replicas.includes(node.id)).length)),
+        );
+      }),
+    ),
+  );
 }
 
 /** @param {PartitionAnswer} partition @param {NodeAnswer} node */
 function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
   if (![...replicas, ...voters, ...learners].includes(id)) return null;
-  const chip = (/** @type {string} */ tone, /** @type {string} */ role) => h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`);
+  const chip = (/** @type {string} */ tone, /** @type {string} */ role) =>
+    h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`);
   if (!alive) return chip("bad", "down");
   if (id === leader) return chip("leader", "leads");
   return replicas.includes(id) ? chip("plain", "") : chip("warn", "behind");
@@ -61,39 +90,87 @@ function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
 /** @param {ClusterAnswer} cluster */
 function partitionsCard({ nodes, partitions }) {
   const heads = [head("Partition", "text"), head("Replicas", "text"), head("Lag"), head("Log", "number.wide")];
-  return card("Partitions", null, table("Partitions", heads, partitions.map(partition => h("tr", {},
-    h("th", { scope: "row" }, String(partition.id)),
-    h("td", {}, h("div.chips", {}, partition.leader === null && h("span.chip.bad", {}, "no leader"), nodes.map(node => replica(partition, node)))),
-    h("td.number", {}, partition.lag_events === null ? "–" : whole(partition.lag_events)),
-    h("td.number.wide", {}, amount(bytes(partition.log_bytes)))))));
+  return card(
+    "Partitions",
+    null,
+    table(
+      "Partitions",
+      heads,
+      partitions.map(partition =>
+        h(
+          "tr",
+          {},
+          h("th", { scope: "row" }, String(partition.id)),
+          h(
+            "td",
+            {},
+            h(
+              "div.chips",
+              {},
+              partition.leader === null && h("span.chip.bad", {}, "no leader"),
+              nodes.map(node => replica(partition, node)),
+            ),
+          ),
+          h("td.number", {}, partition.lag_events === null ? "–" : whole(partition.lag_events)),
+          h("td.number.wide", {}, amount(bytes(partition.log_bytes))),
+        ),
+      ),
+    ),
+  );
 }
 
 /** @param {QuarantineAnswer | undefined} quarantine none for a key that may not read it */
 function quarantineCard(quarantine) {
   if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Only an admin key for all apps shows the quarantine."));
-  if (!quarantine.entries.length) return card("Quarantine", status("good", "empty"), h("p.remark", {}, "No entry of this node's logs was set aside."));
+  if (!quarantine.entries.length)
+    return card("Quarantine", status("good", "empty"), h("p.remark", {}, "No entry of this node's logs was set aside."));
   const heads = [head("Partition", "text"), head("Offset"), head("Events"), head("Reason", "text")];
-  const rows = quarantine.entries.map(entry => h("tr", {}, h("td", {}, String(entry.partition)), h("td.number", {}, String(entry.offset)),
-    h("td.number", {}, whole(entry.events)), h("td.wraps", {}, entry.reason)));
+  const rows = quarantine.entries.map(entry =>
+    h(
+      "tr",
+      {},
+      h("td", {}, String(entry.partition)),
+      h("td.number", {}, String(entry.offset)),
+      h("td.number", {}, whole(entry.events)),
+      h("td.wraps", {}, entry.reason),
+    ),
+  );
   const events = quarantine.entries.reduce((sum, entry) => sum + entry.events, 0);
   return card("Quarantine", status("bad", `${counted(events, "event")} not counted`), table("Quarantine", heads, rows));
 }
 
 /** @param {ClusterAnswer} cluster */
 function protectionCard({ security }) {
-  const state = (/** @type {boolean} */ isOn, /** @type {string} */ what) => status(isOn ? "good" : "plain", `${what} ${isOn ? "on" : "off"}`);
-  return card("Protection", null,
-    h("p.remark.states", {}, state(security.needs_key, "Keys"), state(security.https, "HTTPS"), state(security.nodes_encrypted, "TLS between nodes")),
-    security.warnings.map(warning => h("p.remark.warn", {}, warning)));
+  const state = (/** @type {boolean} */ isOn, /** @type {string} */ what) =>
+    status(isOn ? "good" : "plain", `${what} ${isOn ? "on" : "off"}`);
+  return card(
+    "Protection",
+    null,
+    h(
+      "p.remark.states",
+      {},
+      state(security.needs_key, "Keys"),
+      state(security.https, "HTTPS"),
+      state(security.nodes_encrypted, "TLS between nodes"),
+    ),
+    security.warnings.map(warning => h("p.remark.warn", {}, warning)),
+  );
 }
 
 /** @type {View} */
 export async function* clusterView(_place, signal) {
   const cluster = await askCluster(signal);
-  if (!cluster) return yield [heading("Cluster", null), message("lock", "This key does not show the cluster", h("p", {}, "That takes one that can read all apps."))];
+  if (!cluster)
+    return yield [
+      heading("Cluster", null),
+      message("lock", "This key does not show the cluster", h("p", {}, "That takes one that can read all apps.")),
+    ];
   const { tone, text } = healthOf(cluster);
   yield [
-    heading("Cluster", h("p.coverage", {}, status(tone, text))), clusterTiles(cluster), nodesCard(cluster), partitionsCard(cluster),
+    heading("Cluster", h("p.coverage", {}, status(tone, text))),
+    clusterTiles(cluster),
+    nodesCard(cluster),
+    partitionsCard(cluster),
     h("div.halves", {}, quarantineCard(await unless(403, get("v1/quarantine", {}, signal))), protectionCard(cluster)),
   ];
 }

@@ -25,13 +25,28 @@ export function rangeControls(place, ranges = Object.keys(RANGES)) {
     if (target.validity.valid) go({ until: target.value && until(endOfDay(target.value)) });
   };
   return [
-    segments("Length of the range", ranges.map(range => [range, { range }, range === chosen])),
-    h("div.segments.steps", { role: "group", "aria-label": "End of the range" },
+    segments(
+      "Length of the range",
+      ranges.map(range => [range, { range }, range === chosen]),
+    ),
+    h(
+      "div.segments.steps",
+      { role: "group", "aria-label": "End of the range" },
       h("a", { href: step(-1), "aria-label": "Earlier", title: "Earlier" }, icon("earlier")),
       h("input", { type: "date", "aria-label": "Last day", min: "1970-01-02", max: "2261-12-31", value: isoDate(end - 1), onchange: pick }),
-      h("a", { href: Boolean(place.until) && step(1), role: "link", "aria-disabled": !place.until && "true", "aria-label": "Later",
-        title: "Later" }, icon("later")),
-      h("a.now", { href: link({ until: "" }), "aria-current": !place.until && "true" }, place.until ? "Now" : "Live")),
+      h(
+        "a",
+        {
+          href: Boolean(place.until) && step(1),
+          role: "link",
+          "aria-disabled": !place.until && "true",
+          "aria-label": "Later",
+          title: "Later",
+        },
+        icon("later"),
+      ),
+      h("a.now", { href: link({ until: "" }), "aria-current": !place.until && "true" }, place.until ? "Now" : "Live"),
+    ),
   ];
 }
 
@@ -48,8 +63,21 @@ export function searchField(place) {
       else location.assign(address);
     }, TYPING_MS);
   };
-  return h("label.search", {}, icon("search"),
-    h("input", { id: "search", type: "search", placeholder: "Search apps", "aria-label": "Search apps", autocomplete: "off",
-      spellcheck: "false", maxlength: 200, value: place.search, oninput: search }),
-    h("kbd", { "aria-hidden": "true" }, "/"));
+  return h(
+    "label.search",
+    {},
+    icon("search"),
+    h("input", {
+      id: "search",
+      type: "search",
+      placeholder: "Search apps",
+      "aria-label": "Search apps",
+      autocomplete: "off",
+      spellcheck: "false",
+      maxlength: 200,
+      value: place.search,
+      oninput: search,
+    }),
+    h("kbd", { "aria-hidden": "true" }, "/"),
+  );
 }

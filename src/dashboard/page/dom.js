@@ -1,8 +1,17 @@
 // Makes elements and keeps them up to date. Texts only ever become text nodes, so that no app's name can be markup.
 
 const SVG_TAGS = new Set(["svg", "g", "path", "line", "rect", "circle", "text"]);
-const HANDLERS = /** @type {const} */ (["onclick", "onchange", "oninput", "onsubmit", "onkeydown", "onblur", "onpointermove",
-  "onpointerdown", "onpointerleave"]);
+const HANDLERS = /** @type {const} */ ([
+  "onclick",
+  "onchange",
+  "oninput",
+  "onsubmit",
+  "onkeydown",
+  "onblur",
+  "onpointermove",
+  "onpointerdown",
+  "onpointerleave",
+]);
 
 /**
  * @param {string} name a tag with its classes: `td.number.wide`
@@ -48,7 +57,10 @@ export function fill(parent, children) {
 
 /** @param {Element} old @param {Element} wanted */
 export function update(old, wanted) {
-  old.getAttributeNames().filter(name => !wanted.hasAttribute(name)).forEach(name => old.removeAttribute(name));
+  old
+    .getAttributeNames()
+    .filter(name => !wanted.hasAttribute(name))
+    .forEach(name => old.removeAttribute(name));
   for (const { name, value } of wanted.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }

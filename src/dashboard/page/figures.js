@@ -42,6 +42,11 @@ export function changeBadge(change) {
     return h("span.change.plain", { title: "The difference is within the bounds of the estimates" }, "same");
   }
   const [arrow, word] = change.direction === "higher" ? ["↑", "slower"] : ["↓", "faster"];
-  return h(`span.change.${toneOf(change)}`, { title: word },
-    h("span", { "aria-hidden": "true" }, arrow), change.ratio === null ? "from 0" : growth(change.ratio), h("span.spoken", {}, ` ${word}`));
+  return h(
+    `span.change.${toneOf(change)}`,
+    { title: word },
+    h("span", { "aria-hidden": "true" }, arrow),
+    change.ratio === null ? "from 0" : growth(change.ratio),
+    h("span.spoken", {}, ` ${word}`),
+  );
 }

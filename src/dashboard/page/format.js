@@ -47,9 +47,17 @@ const clocks = new Map();
 /** What clocks and calendars of the chosen zone show. @param {number} ms */
 function shown(ms) {
   const timeZone = zone();
-  const clock = clocks.get(timeZone) ?? new Intl.DateTimeFormat("en", {
-    timeZone, hourCycle: "h23", year: "numeric", month: "2-digit", day: "2-digit", hour: "2-digit", minute: "2-digit",
-  });
+  const clock =
+    clocks.get(timeZone) ??
+    new Intl.DateTimeFormat("en", {
+      timeZone,
+      hourCycle: "h23",
+      year: "numeric",
+      month: "2-digit",
+      day: "2-digit",
+      hour: "2-digit",
+      minute: "2-digit",
+    });
   clocks.set(timeZone, clock);
   return Object.fromEntries(clock.formatToParts(ms).map(part => [part.type, part.value]));
 }

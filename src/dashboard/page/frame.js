@@ -21,7 +21,11 @@ function tools(place) {
   const named = (/** @type {string} */ name) => ({ "aria-label": name, title: name });
   return [
     h("a.tool", { href: link({ theme }), ...named(`Switch to ${theme}`) }, icon("theme")),
-    h("a.tool.wide", { href: link({ wall: place.wall ? "" : "on" }), ...named(place.wall ? "Leave the wall view" : "Wall view") }, icon("wall")),
+    h(
+      "a.tool.wide",
+      { href: link({ wall: place.wall ? "" : "on" }), ...named(place.wall ? "Leave the wall view" : "Wall view") },
+      icon("wall"),
+    ),
     session.key && h("button.tool", { onclick: signOut, ...named("Sign out") }, icon("leave")),
   ];
 }
@@ -33,18 +37,24 @@ export function drawFrame(place, cluster) {
   const health = cluster && healthOf(cluster);
   const views = Object.entries(VIEW_NAMES).map(([view, name]) => {
     const range = view === "changes" ? "" : place.range;
-    return h("a", { href: link({ view, range, app: "", by: "", order: "", min: "" }), "aria-current": view === place.view && "page" }, name);
+    return h(
+      "a",
+      { href: link({ view, range, app: "", by: "", order: "", min: "" }), "aria-current": view === place.view && "page" },
+      name,
+    );
   });
   fill(byId("bar"), [
     h("nav", { "aria-label": "Views" }, views),
     h("div.health", {}, health && h("a", { href: link({ view: "cluster", app: "" }) }, status(health.tone, health.text))),
-    searchField(place), h("div.tools", {}, tools(place)),
+    searchField(place),
+    h("div.tools", {}, tools(place)),
   ]);
 }
 
 /** @param {string} trouble why what is shown is not new, if it is not */
 export function drawNotices(trouble) {
-  const local = session.isLocal && "The cluster gives no confirmed answer. These numbers are this node's own and may lack the latest events.";
+  const local =
+    session.isLocal && "The cluster gives no confirmed answer. These numbers are this node's own and may lack the latest events.";
   const text = trouble || local;
   fill(byId("notices"), text && h(`p.notice.${trouble ? "bad" : "warn"}`, {}, icon("alert"), text));
 }

@@ -14,11 +14,22 @@ export function loginForm(refusal, retry) {
   };
   // The pattern is what a header can carry.
   const field = { id: "key", name: "key", type: "password", required: true, pattern: "[ -~]+", autocomplete: "current-password" };
-  return h("div.login", {}, message("lock", "This cluster needs a key",
-    h("form", { onsubmit: submit },
-      h("label", { for: "key" }, "Key"), h("input.control", field),
-      h("p.refusal", { role: "alert" }, session.key && refusal),
-      h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember it on this device"),
-      h("button.button", {}, "Sign in")),
-    h("p", {}, "An admin makes one with ", h("code", {}, "hourmark key create NAME --can read"))));
+  return h(
+    "div.login",
+    {},
+    message(
+      "lock",
+      "This cluster needs a key",
+      h(
+        "form",
+        { onsubmit: submit },
+        h("label", { for: "key" }, "Key"),
+        h("input.control", field),
+        h("p.refusal", { role: "alert" }, session.key && refusal),
+        h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember it on this device"),
+        h("button.button", {}, "Sign in"),
+      ),
+      h("p", {}, "An admin makes one with ", h("code", {}, "hourmark key create NAME --can read")),
+    ),
+  );
 }

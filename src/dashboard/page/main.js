@@ -70,16 +70,29 @@ function showTrouble(refusal) {
   drawn = undefined;
   drawNotices("");
   const title = refusal.code === "not_ready" ? "The node is starting" : isTransient ? "No answer" : "This cannot be shown";
-  const way = isTransient ? h("p", {}, "This page keeps trying.") : h("a.button", { href: link({ app: "", search: "", until: "" }) }, "Show all apps");
+  const way = isTransient
+    ? h("p", {}, "This page keeps trying.")
+    : h("a.button", { href: link({ app: "", search: "", until: "" }) }, "Show all apps");
   show(message("alert", title, h("p", {}, sentence(refusal.message)), way), "trouble");
+}
+
+/** @param {ClusterAnswer | undefined} cluster */
+function isLeaderless(cluster) {
+  return cluster?.partitions.some(partition => partition.leader === null);
 }
 
 /** The state of the cluster is in the bar of every view, and none waits for it. @param {AbortSignal} signal */
 async function refreshHealth(signal) {
   const cluster = await askCluster(signal).catch(() => undefined);
   if (signal.aborted) return;
+  const hasLostLeader = isLeaderless(cluster) && !isLeaderless(knownCluster);
   knownCluster = cluster;
   drawFrame(here(), cluster);
+  // The question that is under way would wait for its deadline.
+  if (hasLostLeader && !session.isLocal) {
+    session.isLocal = true;
+    refresh();
+  }
 }
 
 async function refresh() {

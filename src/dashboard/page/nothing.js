@@ -9,9 +9,13 @@ import { HOUR, RANGES, iso, link, rangeOf } from "./place.js";
 /** Of more apps than these pages hold, the first ones have to tell where events are. */
 const PAGES_MAX = 10;
 
-/** From the first to the last hour of the apps that a place is about. @param {Place} place @param {AbortSignal} signal */
+/**
+ * From the first to the last hour of the apps that a place is about; `to` is 0 without any.
+ * @param {Place} place
+ * @param {AbortSignal} signal
+ */
 async function extent(place, signal) {
-  const isMeant = (/** @type {string} */ app) => place.app ? app === place.app : app.toLowerCase().includes(place.search.toLowerCase());
+  const isMeant = (/** @type {string} */ app) => (place.app ? app === place.app : app.toLowerCase().includes(place.search.toLowerCase()));
   let [from, to, cursor] = [Infinity, 0, ""];
   for (let page = 0; page < PAGES_MAX; page++) {
     /** @type {AppsAnswer} */
@@ -19,31 +23,46 @@ async function extent(place, signal) {
     for (const app of apps.filter(app => isMeant(app.app_id))) {
       [from, to] = [Math.min(from, Date.parse(app.first_hour)), Math.max(to, Date.parse(app.last_hour) + HOUR)];
     }
-    if (!next || place.app) break;
+    if (!next || place.app) return { from, to, isComplete: true };
     cursor = next;
   }
-  return to ? { from, to } : undefined;
+  return { from, to, isComplete: false };
 }
 
 function firstSteps() {
   const address = server().href.replace(/\/$/, "");
   const event = JSON.stringify({ app_id: "checkout", timestamp: `${iso(Date.now()).slice(0, 13)}:00:00Z`, response_time_ms: 12.75 });
-  return message("pulse", "No events yet",
+  return message(
+    "pulse",
+    "No events yet",
     h("p", {}, session.key ? "None of the apps that this key may read has any. " : "", "Send some, and they show up here within seconds."),
-    h("h3", {}, "A file: NDJSON, CSV, Parquet or an access log"), h("pre", {}, `hourmark send events.ndjson --server ${address}`),
-    h("h3", {}, "One event"), h("pre", {}, `echo '${event}' |\n  hourmark send --server ${address}`));
+    h("h3", {}, "A file: NDJSON, CSV, Parquet or an access log"),
+    h("pre", {}, `hourmark send events.ndjson --server ${address}`),
+    h("h3", {}, "One event"),
+    h("pre", {}, `echo '${event}' |\n  hourmark send --server ${address}`),
+  );
 }
 
 /** @param {Place} place @param {AbortSignal} signal */
 export async function nothingHere(place, signal) {
   const found = await extent(place, signal);
   const everything = h("a.button", { href: link({ app: "", search: "" }) }, "Show all apps");
-  if (!found && place.app) return message("search", "There is no such app", h("p", {}, "It has no events, or they were erased."), everything);
-  if (!found && place.search) return message("search", `No app has “${place.search}” in its name`, everything);
-  if (!found) return firstSteps();
+  if (!found.to) {
+    if (place.app) return message("search", "There is no such app", h("p", {}, "It has no events, or they were erased."), everything);
+    if (!place.search) return firstSteps();
+    return message("search", `No app ${found.isComplete ? "" : "of this range "}has “${place.search}” in its name`, everything);
+  }
+  const isRunning = Math.ceil(Date.now() / HOUR) * HOUR === found.to;
   const isChanges = place.view === "changes" && !place.app;
-  const range = isChanges ? rangeOf(place) : ["1h", "24h"].find(name => RANGES[name].ms >= found.to - found.from) ?? "7d";
-  return message("clock", `No events in ${place.until ? "this range" : `the last ${RANGES[rangeOf(place)].words}`}`,
+  const range = isChanges ? rangeOf(place) : (["1h", "24h"].find(name => RANGES[name].ms >= found.to - found.from) ?? "7d");
+  return message(
+    "clock",
+    `No events in ${place.until ? "this range" : `the last ${RANGES[rangeOf(place)].words}`}`,
     h("p", {}, `There are events from ${moment(found.from)} to ${moment(found.to)}.`),
-    h("a.button", { href: link({ range, until: iso(found.to) }) }, `Show the latest: ${RANGES[range].words} up to ${dayName(found.to - 1)}`));
+    h(
+      "a.button",
+      { href: link({ range, until: isRunning ? "" : iso(found.to) }) },
+      `Show the latest: ${RANGES[range].words} up to ${dayName(found.to - 1)}`,
+    ),
+  );
 }

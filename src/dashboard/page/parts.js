@@ -60,22 +60,33 @@ export function status(tone, text) {
   return h(`span.status.${tone}`, {}, text);
 }
 
-/** What stands in the place of a view that has nothing to show. @param {keyof typeof ICONS} sign @param {string} title @param {Child[]} rest */
+/**
+ * What stands in the place of a view that has nothing to show.
+ * @param {keyof typeof ICONS} sign
+ * @param {string} title
+ * @param {Child[]} rest
+ */
 export function message(sign, title, ...rest) {
   return h("section.card.message", {}, h("div.sign", {}, icon(sign)), h("h2", {}, title), rest);
 }
 
 /** Links of which one is chosen. @param {string} name @param {[string, Partial<Place>, boolean][]} choices */
 export function segments(name, choices) {
-  return h("div.segments", { role: "group", "aria-label": name },
-    choices.map(([label, changes, isChosen]) => h("a", { href: link(changes), "aria-current": isChosen && "true" }, label)));
+  return h(
+    "div.segments",
+    { role: "group", "aria-label": name },
+    choices.map(([label, changes, isChosen]) => h("a", { href: link(changes), "aria-current": isChosen && "true" }, label)),
+  );
 }
 
 /** Leaves out apps of few events, whose quantiles are mostly chance. @param {string} chosen */
 export function leastEvents(chosen) {
   const counts = [...new Set(["1", "30", "100", "1000", chosen])];
-  return h("select.control", { "aria-label": "Least number of events", onchange: event => go({ min: event.target.value }) },
-    counts.map(count => h("option", { value: count, selected: count === chosen }, count === "1" ? "Any count" : `≥ ${count} events`)));
+  return h(
+    "select.control",
+    { "aria-label": "Least number of events", onchange: event => go({ min: event.target.value }) },
+    counts.map(count => h("option", { value: count, selected: count === chosen }, count === "1" ? "Any count" : `≥ ${count} events`)),
+  );
 }
 
 /** Says which range the numbers are really of. @param {Covered} answer */
@@ -83,10 +94,14 @@ export function coverage(answer) {
   const isRunning = Date.parse(answer.to) > Date.now();
   const other = zone() === localZone ? "UTC" : localZone;
   const windows = answer.cut?.window === "15m" ? "quarters of an hour" : "hours";
-  return h("p.coverage", {},
-    isRunning ? `${moment(Date.parse(answer.from))} – now` : span(answer), " · ",
+  return h(
+    "p.coverage",
+    {},
+    isRunning ? `${moment(Date.parse(answer.from))} – now` : span(answer),
+    " · ",
     other === zone() ? other : h("a", { href: link({ tz: other === localZone ? "" : other }), title: `Show times in ${other}` }, zone()),
-    answer.cut && h("span", { title: `Asked for: ${span(answer.cut.asked)}` }, ` · in whole ${windows}`));
+    answer.cut && h("span", { title: `Asked for: ${span(answer.cut.asked)}` }, ` · in whole ${windows}`),
+  );
 }
 
 /** @param {Child} title @param {Child} below @param {Child[]} controls */

@@ -12,7 +12,10 @@ export const RANGES = {
   "30d": { ms: 30 * DAY, words: "30 days" },
 };
 
-/** Links get cut and edited: a value that fails its check gives way to the default. @type {Record<keyof Place, (text: string) => boolean>} */
+/**
+ * Links get cut and edited: a value that fails its check gives way to the default.
+ * @type {Record<keyof Place, (text: string) => boolean>}
+ */
 const CHECKS = {
   view: text => ["changes", "cluster"].includes(text),
   app: () => true,
