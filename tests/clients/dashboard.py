@@ -106,6 +106,7 @@ def apps_are_sorted_and_searched_and_links_keep_that(page: Page, url: str) -> No
 
 
 def an_app_of_one_event_and_any_name_is_live(page: Page, url: str) -> None:
+    page.clock.install()
     page.goto(url)
     click(page, MARKUP)
     expect(page).to_have_title(f"{MARKUP} · Hourmark")
@@ -114,9 +115,12 @@ def an_app_of_one_event_and_any_name_is_live(page: Page, url: str) -> None:
     expect(tile(page, "p99")).to_have_text("12.8 ms")
     page.get_by_role("slider").focus()
     send(url, [(MARKUP, now() - 3 * HOUR, 2500)])
+    page.clock.fast_forward("02:00")
     expect(tile(page, "Events")).to_have_text("2")
     page.keyboard.press("Home")
     expect(page.get_by_role("slider")).to_have_attribute("aria-valuetext", re.compile("median 2.5 s, p95 2.5 s, p99 2.5 s, 1 event$"))
+    page.get_by_role("slider").hover(position={"x": 1200, "y": 50})
+    expect(page.locator("figcaption")).to_contain_text("Median 12.8 ms")
     expect(page.get_by_role("table", name="Hours").locator("tbody tr")).to_have_count(2)
     page.goto(f"{url}/#app=checkout&range=7d&until=2025-03-11&tz=Europe/Paris")
     expect(page.locator("figcaption")).to_contain_text("p95 last week 100 ms")
@@ -137,6 +141,15 @@ def long_lists_grow_and_all_views_fit_a_phone(page: Page, url: str) -> None:
         page.goto(f"{url}/#{place}")
         expect(page.get_by_role("table", name=table)).to_be_visible()
         assert page.evaluate("document.documentElement.scrollWidth") == 360, place
+
+
+def quarantined_entries_are_listed(page: Page, url: str) -> None:
+    # No event that a node accepts gets there.
+    entry = {"partition": 1, "offset": 77, "events": 3, "bytes": 90, "reason": MARKUP}
+    page.route("**/v1/quarantine", lambda route: route.fulfill(json={"entries": [entry]}))
+    page.goto(f"{url}/#view=cluster")
+    expect(page.get_by_role("table", name="Quarantine").locator("td")).to_have_text(["1", "77", "3", MARKUP])
+    expect(page.get_by_text("3 events not counted")).to_be_visible()
 
 
 def refusal_of(url: str, headers: dict[str, str]) -> tuple[int, Message, bytes]:
@@ -222,7 +235,7 @@ def click_through(browser: Browser) -> None:
     with cluster(1, PORT) as alone:
         for check in (a_new_user_finds_what_got_slower_in_an_old_file, ranges_are_those_of_the_zone,
                       apps_are_sorted_and_searched_and_links_keep_that, an_app_of_one_event_and_any_name_is_live,
-                      long_lists_grow_and_all_views_fit_a_phone, a_closed_cluster_asks_for_a_key):
+                      long_lists_grow_and_all_views_fit_a_phone, quarantined_entries_are_listed, a_closed_cluster_asks_for_a_key):
             # Where clocks are never changed, a week before now is always 168 hours before.
             with tab(browser, timezone_id="Asia/Tokyo") as page:
                 check(page, alone.urls[0])

@@ -3,7 +3,7 @@
 
     ~/.cache/hourmark/clients/python/bin/python tests/clients/dashboard_pictures.py DIRECTORY
 
-Needs `tests/clients/run install`, and the binary that HOURMARK_BINARY names. Fails if the first view takes a second or more.
+Needs `tests/clients/run install`, and the binary that HOURMARK_BINARY names. Fails if the median is a second or more.
 """
 import argparse
 import math
@@ -88,14 +88,16 @@ def few_apps(browser: Browser, folder: Path) -> None:
         picture(browser, folder / "no-majority", url, "body:has(.notice) .plot")
 
 
-def first_view_ms(browser: Browser, url: str) -> float:
+def first_view_ms(browser: Browser, url: str) -> tuple[float, float]:
+    """The time until the table is drawn, and how much of it the node took to answer."""
     with tab(browser) as page:
         page.add_init_script(STOPWATCH)
         page.goto(url)
         shown = float(page.evaluate("window.firstView"))
+        waited = float(page.evaluate("performance.getEntriesByType('resource').find(each => each.name.includes('/v1/top')).duration"))
         # The node would else still work on this curve during the next load.
         page.locator(".plot").wait_for()
-        return shown
+        return shown, waited
 
 
 def main() -> None:
@@ -109,10 +111,11 @@ def main() -> None:
         with cluster(3, PORT) as nodes:
             send(nodes.urls[0], many_apps())
             nodes.digests_agree(seconds=300)
-            times = [first_view_ms(browser, nodes.urls[0]) for _ in range(LOADS)]
+            times, waits = zip(*[first_view_ms(browser, nodes.urls[0]) for _ in range(LOADS)])
             picture(browser, given.directory / "many-apps", nodes.urls[0], ".plot")
     print(f"first view with {MANY_APPS} apps, {LOADS} loads without a browser cache: first {times[0]:.0f} ms, "
-          f"median {statistics.median(times):.0f} ms, slowest {max(times):.0f} ms")
+          f"median {statistics.median(times):.0f} ms, slowest {max(times):.0f} ms; "
+          f"median of /v1/top in it {statistics.median(waits):.0f} ms")
     raise SystemExit(statistics.median(times) >= 1000)
 
 

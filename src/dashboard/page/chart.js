@@ -70,6 +70,7 @@ function trace(run, name, { x, y }) {
 /** @param {Drawing} drawing @param {Scales} scales */
 function curves({ series, earlier = [] }, scales) {
   const runs = runsOf(series.points);
+  const alone = runs.filter(run => run.length === 1);
   const line = (/** @type {Point[][]} */ of, /** @type {FigureName} */ name) =>
     of.map(run => `M${trace(run, name, scales).join("L")}`).join("");
   const band = (/** @type {FigureName} */ low, /** @type {FigureName} */ high) =>
@@ -81,6 +82,7 @@ function curves({ series, earlier = [] }, scales) {
     h("path.band.inner", { d: band("median", "p95") }),
     h("path.line.earlier", { d: line(runsOf(earlier), "p95") }),
     BAND.map(name => h(`path.line.${name}`, { d: line(runs, name) })),
+    h("path.dots.p95", { d: alone.map(([point]) => `M${trace([point], "p95", scales)[1]}h0.001`).join("") }),
   );
 }
 

@@ -6,9 +6,12 @@ import { amount } from "./figures.js";
 import { bytes, compact, counted, whole } from "./format.js";
 import { card, head, heading, message, status, table, tile } from "./parts.js";
 
-/** None for a key that is not for all apps. @param {AbortSignal} signal @returns {Promise<ClusterAnswer | undefined>} */
-export function askCluster(signal) {
-  return unless(403, get("v1/cluster", {}, signal));
+/** None for a key that is not for all apps. @param {AbortSignal} signal */
+export async function askCluster(signal) {
+  /** @type {ClusterAnswer | undefined} */
+  const cluster = await unless(403, get("v1/cluster", {}, signal));
+  cluster?.nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
+  return cluster;
 }
 
 /** @param {ClusterAnswer} cluster @returns {{tone: Tone, text: string}} */

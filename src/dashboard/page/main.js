@@ -23,6 +23,7 @@ const KEY_REFUSALS = ["key_required", "unknown_key", "key_expired", "not_allowed
 const content = byId("content");
 let loading = new AbortController();
 let timer = 0;
+let tookBefore = 0;
 /** The address whose numbers are shown, and when they came. @type {{address: string, at: number} | undefined} */
 let drawn;
 /** @type {ClusterAnswer | undefined} */
@@ -95,6 +96,13 @@ async function refreshHealth(signal) {
   }
 }
 
+/** By the quicker of the last two rounds: one that an election has held up says nothing of the work. @param {number} took */
+function pauseAfter(took) {
+  const work = Math.min(took, tookBefore);
+  tookBefore = took;
+  return Math.min(Math.max(REFRESH_MS, PAUSE_FACTOR * work), PAUSE_MS_MAX);
+}
+
 async function refresh() {
   clearTimeout(timer);
   loading.abort();
@@ -110,7 +118,7 @@ async function refresh() {
       drawNotices("");
       drawn = { address: location.hash, at: Date.now() };
     }
-    pause = session.isLocal ? REFRESH_MS : Math.min(Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - began)), PAUSE_MS_MAX);
+    pause = pauseAfter(performance.now() - began);
   } catch (error) {
     if (signal.aborted) return;
     if (!(error instanceof Refusal)) throw error;
