@@ -112,7 +112,7 @@ def clients(shop: str, stack: contextlib.ExitStack) -> None:
     assert '"app_id":"checkout"' in page.stdout, page
     page = subprocess.run([*browser, "--virtual-time-budget=10000", "https://10.0.0.2:3600/"], capture_output=True, text=True, timeout=90,
                           check=True)
-    assert "<h2>This cluster needs a key</h2>" in page.stdout, page
+    assert ">This cluster needs a key</h2>" in page.stdout, page
 
 
 def misplace(secrets: list[str], admin: str, number: int) -> str:

@@ -54,7 +54,9 @@ function askForKey(refusal) {
   drawNotices("");
   show(loginForm(sentence(refusal.message), refresh), "login");
   keepKey("", false);
-  byId("key").focus();
+  const field = /** @type {HTMLInputElement} */ (byId("key"));
+  field.focus();
+  field.select();
 }
 
 /** @param {string} detail */
