@@ -2,7 +2,8 @@
 
 use super::metrics::metrics_answer;
 use super::state::RETRY_AFTER;
-use super::{health, index};
+use super::health;
+use crate::dashboard;
 use crate::http::Problem;
 use crate::metrics::Metrics;
 use axum::Router;
@@ -40,7 +41,7 @@ impl Starting {
         let figures = move |headers: HeaderMap| ready(metrics_answer(&headers, &metrics, ""));
         let not_ready = move || ready(self.problem());
         Router::new()
-            .route("/", get(index))
+            .route("/", get(|| ready(dashboard::page())))
             .route("/healthz", get(health))
             .route("/metrics", get(figures))
             .fallback(not_ready.clone())
