@@ -27,7 +27,10 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     ("reqwest", &["src/client"]),
     ("rustls", &["src/client/tls.rs", "cluster/src/tls/"]),
     ("rcgen", &["cluster/src/tls/authority.rs"]),
-    ("parquet::", &["src/cli/send/parquet.rs", "src/cli/send/input.rs"]),
+    (
+        "parquet::",
+        &["src/cli/send/parquet.rs", "src/cli/send/input.rs", "src/cli/export.rs", "src/query/http/export/columnar.rs"],
+    ),
     ("quick_xml", &["src/ingest/readers/jmeter_xml.rs"]),
     ("turmoil", &["simulation/"]),
 ];

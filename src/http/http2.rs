@@ -9,7 +9,8 @@ use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::Bytes;
 use cluster::environment::Tasks;
-use hyper::body::Incoming;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -108,6 +109,14 @@ async fn counted(
 ) -> Result<Response<Body>, Infallible> {
     let Ok(permit) = Arc::clone(&context.connections).try_acquire_owned() else { return Ok(busy(&context)) };
     let (head, body) = answer(&context, &peer, request).await?.into_parts();
-    let body = axum::body::to_bytes(body, usize::MAX).await.expect("answers are in memory");
+    // A streamed body may be of any size, and may fail.
+    if body.size_hint().exact().is_none() {
+        let body = body.map_frame(move |frame| {
+            let _held = (&permit, &open);
+            frame
+        });
+        return Ok(Response::from_parts(head, Body::new(body)));
+    }
+    let body = axum::body::to_bytes(body, usize::MAX).await.expect("a body of a known size is in memory");
     Ok(Response::from_parts(head, Bytes::from_owner(Unsent { body, _permit: permit, _open: open }).into()))
 }

@@ -103,7 +103,7 @@ fn cell(column: &str, value: &RawValue) -> serde_json::Result<String> {
 }
 
 /// A text that stays one cell, and that no spreadsheet takes for a formula.
-fn text_cell(text: &str) -> String {
+pub fn text_cell(text: &str) -> String {
     let guard = if text.trim_start().starts_with(['=', '+', '-', '@', '\'']) { "'" } else { "" };
     match text.contains(['"', ',', ';']) {
         true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),

@@ -1,9 +1,10 @@
-//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top` and `/v1/series`.
+//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/series` and `/v1/export`.
 //!
-//! Every answer has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while the answer is still the same. The
+//! Every answer but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
+mod export;
 mod respond;
 mod series;
 mod shortcut;
@@ -49,11 +50,13 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/summary", get(summary))
         .route("/v1/top", get(top::top))
         .route("/v1/series", get(series::series))
-        .with_state(query.clone());
+        .with_state(query.clone())
+        .merge(export::routes(query.clone()));
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
+    openapi.merge(export::Api::openapi());
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
 }
 

@@ -80,8 +80,18 @@ impl Query {
     /// The pages of a scan, in no order. They are read as they are taken.
     pub(super) async fn pages(
         &self,
+        scan: Scan,
+        consistency: &Consistency,
+    ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
+        self.pages_at_once(scan, consistency, PAGES_AT_ONCE).await
+    }
+
+    /// Like [`Query::pages`], with so many under way at a time.
+    pub(super) async fn pages_at_once(
+        &self,
         Scan { apps, periods, keep }: Scan,
         consistency: &Consistency,
+        at_once: usize,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
@@ -110,7 +120,7 @@ impl Query {
                 });
             pages.boxed()
         });
-        Ok(of_parts.flatten_unordered(PAGES_AT_ONCE).boxed())
+        Ok(of_parts.flatten_unordered(at_once).boxed())
     }
 
     /// Like [`Query::summary_of_hours`], for a period that may begin and end within an hour.

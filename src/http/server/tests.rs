@@ -101,6 +101,11 @@ impl Site {
             .route("/hello", get(|| async { "hello" }))
             .route("/echo", post(|body: bytes::Bytes| async { body }))
             .route("/refuse", post(|| async { StatusCode::PAYLOAD_TOO_LARGE }))
+            .route("/broken", get(|| async { Body::from_stream(futures::stream::iter([Ok("part"), Err("planted")])) }))
+            .route(
+                "/endless",
+                get(|| async { Body::from_stream(futures::stream::repeat(Ok::<_, Infallible>("part"))) }),
+            )
             .route("/slow", get(|| tokio::time::sleep(SLOW)))
             .route(
                 "/panic",
@@ -137,6 +142,26 @@ async fn read_until(stream: &mut DuplexStream, end: &str) -> String {
 }
 
 const HELLO: &[u8] = b"GET /hello HTTP/1.1\r\nhost: x\r\n\r\n";
+
+#[tokio::test(start_paused = true)]
+async fn http_2_sends_a_streamed_body_as_it_comes_and_resets_one_that_fails() {
+    const DATA: u8 = 0;
+    const RESET: u8 = 3;
+    let site = Site::start(Limits::default()).await;
+    for (path, awaited) in [("/endless", DATA), ("/broken", RESET)] {
+        let mut stream = site.connect().await;
+        let frame = |kind, flags, id, body: &[u8]| [&[0, 0, body.len() as u8, kind, flags, 0, 0, 0, id], body].concat();
+        let get = [b"\x82\x86\x04", &[path.len() as u8][..], path.as_bytes(), b"\x01\x01x"].concat();
+        let request = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, b""), frame(1, 5, 1, &get)];
+        stream.write_all(&request.concat()).await.unwrap();
+        let mut head = [u8::MAX; 9];
+        while head[3] != awaited {
+            stream.read_exact(&mut head).await.unwrap();
+            stream.read_exact(&mut vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))]).await.unwrap();
+            assert!(head[8] != 1 || head[4] & 1 == 0, "{path} has ended as if it was whole");
+        }
+    }
+}
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_is_kept_and_the_date_is_the_nodes_own() {
