@@ -8,18 +8,20 @@
 //! What will not pass by itself is reported at once: a redirect, a refused certificate, and for questions the error page of a proxy.
 
 mod attempt;
+mod download;
 mod error;
 mod page;
 mod servers;
 mod tls;
 
+pub use download::Download;
 pub use error::{Error, Refusal};
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
 use crate::admin::SecurityAnswer;
 use crate::format::Token;
-use attempt::{Cause, Reply, attempt};
+use attempt::{Cause, Reply, attempt, attempt_download};
 use bytes::Bytes;
 use error::in_seconds;
 use reqwest::{RequestBuilder, StatusCode, header};
@@ -140,6 +142,8 @@ enum Kind {
     Question,
     /// It may have been carried out although a proxy says that it failed, so it is worth more attempts.
     Change,
+    /// A question whose answer may be of any size, and is read by the caller.
+    Download,
 }
 
 impl Client {
@@ -199,6 +203,15 @@ impl Client {
     /// `timeout`: how long to try; an attempt is cut off then.
     pub async fn ask<T: DeserializeOwned>(&self, path: &str, timeout: Duration) -> Result<T, Error> {
         self.exchange(Kind::Question, |http, base| http.get(format!("{base}{path}")), timeout).await
+    }
+
+    /// Like [`Client::ask`], for an answer of any size and type. Only its beginning is tried again.
+    ///
+    /// `timeout`: how long to try, and how long the answer may pause.
+    pub async fn download(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
+        let give_up = Instant::now() + timeout;
+        let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
+        self.try_servers(Kind::Download, 0, 0, build, || give_up).await?.download(timeout)
     }
 
     /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
@@ -292,8 +305,13 @@ impl Client {
             tokio::time::sleep_until(starts_at).await;
             let base = self.servers.base(server);
             let time_left = give_up().saturating_duration_since(Instant::now());
-            let request = build(&self.http, self.servers.url(server)).timeout((time_left + GRACE).min(attempt_max));
-            match attempt(base, request).await {
+            let request = build(&self.http, self.servers.url(server));
+            let attempted = match kind {
+                // A node may have to read all apps once before it begins, and a second attempt would begin anew.
+                Kind::Download => attempt_download(base, request, time_left + GRACE).await,
+                _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max))).await,
+            };
+            match attempted {
                 Ok(reply) => {
                     self.has_notified.store(false, Ordering::Relaxed);
                     self.servers.succeeded(server);
@@ -304,7 +322,7 @@ impl Client {
                     self.servers.failed(server, failed.pause);
                     was_reached |= failed.cause.was_reached();
                     let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
-                    if failed.cause == Cause::Lasting || (failed.cause, kind) == (Cause::Proxy, Kind::Question) {
+                    if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {
                         hopeless.insert(server);
                     }
                     if hopeless.len() == self.servers.count() {

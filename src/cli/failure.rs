@@ -96,7 +96,9 @@ impl From<client::Error> for Failure {
                 };
                 Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
             }
-            client::Error::Unreachable { .. } => Failure::new(Exit::Unavailable, error.to_string()),
+            client::Error::Unreachable { .. } | client::Error::BrokenOff { .. } => {
+                Failure::new(Exit::Unavailable, error.to_string())
+            }
             client::Error::Foreign { .. } => Failure::new(
                 Exit::Failed,
                 format!("{error}\nIs --server the HTTP address of a node of this version (not its cluster address)?"),

@@ -179,7 +179,7 @@ impl List {
             ]
         }));
         output::print(&match self.output.format() {
-            Format::Table => table.to_text(),
+            Format::Table => table.fitted(1),
             Format::Csv => table.to_csv(),
             Format::Json => json(&all),
         })

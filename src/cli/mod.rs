@@ -2,6 +2,7 @@
 //!
 //! Data goes to stdout, everything else to stderr. [`failure::Exit`] lists the exit codes.
 
+mod apps;
 mod audit;
 mod bench;
 mod body_format;
@@ -12,15 +13,18 @@ mod confirm;
 mod connection;
 mod dev;
 mod erase;
+mod export;
 mod failure;
 mod join_token;
 mod key;
+mod look;
 mod man;
 mod nodes;
 mod output;
 mod process;
 mod query;
 mod runtime;
+mod screen;
 mod send;
 mod settings;
 mod signals;
@@ -28,6 +32,7 @@ mod signals;
 mod simulate;
 mod start;
 mod status;
+mod top;
 mod verify;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
@@ -52,7 +57,9 @@ const EXAMPLES: &str = "\
 Examples:
   hourmark dev                            a three-node cluster on this machine, to try things out
   hourmark send events.ndjson             send events, with safe retries
-  hourmark query checkout --from 2026-11-22
+  hourmark top                            the slowest apps of the last hour
+  hourmark top --compare week --by p95_change
+  hourmark query checkout --last 24h      one app, hour by hour
   hourmark status
 
 Exit codes: 0 done, 1 the work failed, 2 wrong usage or configuration, 3 not found, 4 unavailable,
@@ -63,7 +70,10 @@ enum Command {
     Start(start::Arguments),
     Dev(dev::Arguments),
     Send(send::Arguments),
+    Top(top::Arguments),
     Query(query::Arguments),
+    Apps(apps::Arguments),
+    Export(export::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
     Status(status::Arguments),
@@ -100,7 +110,10 @@ pub fn run() -> ExitCode {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => block_on(dev::run(&arguments)),
         Command::Send(arguments) => block_on(send::run(&arguments)),
+        Command::Top(arguments) => block_on(top::run(&arguments)),
         Command::Query(arguments) => block_on(query::run(&arguments)),
+        Command::Apps(arguments) => block_on(apps::run(&arguments)),
+        Command::Export(arguments) => block_on(export::run(&arguments)),
         // One task drives all connections, so one thread avoids that threads wake each other.
         Command::Bench(arguments) => block_on_runtime(&mut Builder::new_current_thread(), bench::run(&arguments)),
         Command::Erase(arguments) => block_on(erase::run(&arguments)),

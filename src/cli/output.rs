@@ -1,8 +1,11 @@
 //! Prints answers to stdout: a table for people, JSON or CSV for programs.
 
 use super::failure::{Failure, Outcome};
+use super::screen::Screen;
 use comfy_table::{CellAlignment, presets};
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::{ErrorKind, Write};
+use std::ops::Range;
+use unicode_width::UnicodeWidthStr as _;
 
 /// The format of an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -18,7 +21,7 @@ pub enum Format {
 /// The `-o` flag of every command with an answer.
 #[derive(Debug, clap::Args)]
 pub struct Output {
-    /// Form of the answer on stdout [default: table on a terminal, json otherwise]
+    /// Form of the answer on stdout [default: table on a terminal and under watch, json otherwise]
     #[arg(short = 'o', long = "output", value_name = "FORM", value_enum, hide_possible_values = false)]
     format: Option<Format>,
 }
@@ -26,7 +29,7 @@ pub struct Output {
 impl Output {
     /// The format that was asked for, or the default for where stdout goes.
     pub fn format(&self) -> Format {
-        self.format.unwrap_or(if std::io::stdout().is_terminal() { Format::Table } else { Format::Json })
+        self.format.unwrap_or_else(|| if Screen::of_stdout().is_seen { Format::Table } else { Format::Json })
     }
 }
 
@@ -43,6 +46,38 @@ impl Table {
     /// Creates a table without rows.
     pub fn new<const N: usize>(header: [&str; N]) -> Table {
         Table { header: header.map(str::to_owned).to_vec(), rows: Vec::new() }
+    }
+
+    /// Creates a table of rows of names and values. All have the same names.
+    pub fn of(rows: impl Iterator<Item = Vec<(String, String)>>) -> Table {
+        let mut table = Table::new([]);
+        for row in rows {
+            let (names, values) = row.into_iter().unzip();
+            table.header = names;
+            table.rows.push(values);
+        }
+        table
+    }
+
+    /// Like [`Table::to_text`]. Columns that a screen has no room for follow below, again beside the first `keys`, which name a row.
+    pub fn fitted(&self, keys: usize) -> String {
+        let screen = Screen::of_stdout();
+        if screen.is_seen { self.within(screen.width, keys) } else { self.to_text() }
+    }
+
+    fn within(&self, width: usize, keys: usize) -> String {
+        let part = |columns: Range<usize>| {
+            let cells = |row: &Vec<String>| [&row[..keys], &row[columns.clone()]].concat();
+            Table { header: cells(&self.header), rows: self.rows.iter().map(cells).collect() }.to_text()
+        };
+        let (mut parts, mut start) = (Vec::new(), keys);
+        while start < self.header.len() {
+            let fits = |end: &usize| part(start..*end).lines().all(|line| line.width() <= width);
+            let end = (start + 2..=self.header.len()).take_while(fits).last().unwrap_or(start + 1);
+            parts.push(part(start..end));
+            start = end;
+        }
+        parts.join("\n")
     }
 
     /// Formats it for people: aligned columns, numbers to the right.
@@ -71,6 +106,12 @@ impl Table {
         }
         text
     }
+}
+
+/// A name that someone else has chosen, as a cell that no spreadsheet takes for a formula. Nodes do the same in their CSV.
+pub fn as_text(name: &str) -> String {
+    let guard = if name.trim_start().starts_with(['=', '+', '-', '@', '\'']) { "'" } else { "" };
+    format!("{guard}{name}")
 }
 
 fn csv_field(field: &str) -> String {
@@ -122,6 +163,14 @@ mod tests {
     #[test]
     fn text_is_aligned_with_numbers_to_the_right() {
         assert_eq!(table().to_text(), "app       count\ncheckout      7\na \"b\", c   1234\n");
+    }
+
+    #[test]
+    fn columns_without_room_follow_below() {
+        let mut table = Table::new(["node", "alive", "version"]);
+        table.rows.push(vec!["a".into(), "yes".into(), "0.2.0".into()]);
+        assert_eq!(table.within(20, 1), table.to_text());
+        assert_eq!(table.within(19, 1), "node  alive\na     yes\n\nnode  version\na     0.2.0\n");
     }
 
     #[test]

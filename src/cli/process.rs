@@ -13,6 +13,11 @@ pub fn tell(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// The command that started this program, so that printed commands can be pasted.
+pub fn program() -> String {
+    quoted(&std::env::args_os().next().map_or("hourmark".into(), |name| name.to_string_lossy().into_owned()))
+}
+
 /// Number of cores that this process may use.
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)

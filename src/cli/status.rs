@@ -149,13 +149,16 @@ impl Status {
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let notes: String =
             protections.chain(self.warnings.iter().map(|warning| format!("\nwarning: {warning}"))).collect();
+        // With the names that CSV has, it would not fit 80 columns.
+        let mut partitions = self.partitions_table();
+        partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", ""));
         format!(
             "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}{notes}\n\n{}\n{}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),
-            self.nodes_table().to_text(),
-            self.partitions_table().to_text()
+            self.nodes_table().fitted(1),
+            partitions.fitted(1)
         )
     }
 
@@ -264,8 +267,8 @@ mod tests {
              node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
                 1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB  0.2.0\n   \
                 2  node-2  127.0.0.1:3610  127.0.0.1:3611  no         0         2\n\n\
-             partition  leader  replicas  term  commit_offset  consumed_offset  lag_events  behind\n        \
-                     0  1       1 2          3            100               90          12       7\n        \
+             partition  leader  replicas  term  commit  consumed  lag_events  behind\n        \
+                     0  1       1 2          3     100        90          12       7\n        \
                      1  none    2            4\n"
         );
     }

@@ -201,7 +201,7 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
         ]
     }));
     output::print(&match format {
-        Format::Table => table.to_text(),
+        Format::Table => table.fitted(2),
         Format::Csv => table.to_csv(),
         Format::Json => json(comparison),
     })?;

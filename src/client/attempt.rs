@@ -1,10 +1,11 @@
 //! One attempt at one server, and what its answer means.
 
+use super::download::Download;
 use super::error::{Error, Refusal};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
-use reqwest::{RequestBuilder, StatusCode, header};
+use reqwest::{RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
@@ -12,11 +13,16 @@ use std::time::Duration;
 /// Limit for an answer, in bytes: ten times a page of a thousand hours with a hundred quantiles each.
 const ANSWER_BYTES_MAX: usize = 128 << 20;
 
+/// Stands for no limit on the time of a whole request, which reqwest cannot be told.
+const ENDLESS: Duration = Duration::from_hours(24 * 365);
+
 /// An answer that ends the retries.
 pub struct Reply {
     server: String,
     pub status: StatusCode,
     body: Bytes,
+    /// A download that has begun; `body` is empty then.
+    unread: Option<Box<Response>>,
 }
 
 /// An attempt that has failed.
@@ -59,7 +65,26 @@ struct Problem {
 
 /// Makes one attempt at the server that messages call `base`.
 pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Failed> {
-    let mut response = request.send().await.map_err(|error| broken(&error))?;
+    read(base, request.send().await.map_err(|error| broken(&error))?).await
+}
+
+/// Like [`attempt`], but leaves the body of a success unread. `limit` is for all but that.
+pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Duration) -> Result<Reply, Failed> {
+    let begin = async {
+        let response = request.timeout(ENDLESS).send().await.map_err(|error| broken(&error))?;
+        match response.status() {
+            status @ StatusCode::OK => {
+                Ok(Reply { server: base.to_owned(), status, body: Bytes::new(), unread: Some(Box::new(response)) })
+            }
+            _ => read(base, response).await,
+        }
+    };
+    let cause = Cause::Timeout { was_connected: true };
+    let late = |_| Failed { why: "no answer in time".into(), pause: Duration::ZERO, cause };
+    tokio::time::timeout(limit, begin).await.map_err(late)?
+}
+
+async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
     let (status, pause) = (response.status(), retry_after(&response));
     if let Some(target) = response.headers().get(header::LOCATION).filter(|_| status.is_redirection()) {
         let target = String::from_utf8_lossy(target.as_bytes());
@@ -75,7 +100,7 @@ pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Faile
         }
         body.extend_from_slice(&chunk);
     }
-    let reply = Reply { server: base.to_owned(), status, body: body.freeze() };
+    let reply = Reply { server: base.to_owned(), status, body: body.freeze(), unread: None };
     if !status.is_server_error() && !matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) {
         return Ok(reply);
     }
@@ -108,7 +133,7 @@ fn innermost(mut error: &dyn std::error::Error) -> String {
 }
 
 /// Parses `Retry-After` in seconds. Nodes never send its other form, a date.
-fn retry_after(response: &reqwest::Response) -> Duration {
+fn retry_after(response: &Response) -> Duration {
     let header = response.headers().get(header::RETRY_AFTER);
     let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
     Duration::from_secs(seconds)
@@ -122,6 +147,14 @@ impl Reply {
             let why = if is_json { error.to_string() } else { format!("it sent {}", page::quote(&self.body)) };
             Error::Foreign { server: self.server.clone(), why }
         })
+    }
+
+    /// The download that has begun, or the refusal. `pause_max`: how long its body may pause.
+    pub fn download(self, pause_max: Duration) -> Result<Download, Error> {
+        match self.unread {
+            Some(response) => Ok(Download::new(self.server, *response, pause_max)),
+            None => Err(self.refusal()),
+        }
     }
 
     /// The error for a status that is no success.

@@ -36,6 +36,14 @@ pub enum Error {
         /// What stands in the way.
         why: String,
     },
+    /// A download has begun, but its end did not come.
+    #[error("the answer of {server} broke off: {why}")]
+    BrokenOff {
+        /// The server that answered.
+        server: String,
+        /// How.
+        why: String,
+    },
     /// The answer is not one of Hourmark.
     #[error("{server} gave no answer of Hourmark: {why}")]
     Foreign {

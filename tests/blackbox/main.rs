@@ -9,6 +9,7 @@ mod erase;
 mod files;
 mod keys;
 mod live;
+mod looking;
 mod openapi;
 mod operation;
 mod security;

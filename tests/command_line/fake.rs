@@ -1,7 +1,7 @@
 //! A fake node that remembers what it receives and fails on demand.
 
 use axum::Router;
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -45,6 +45,7 @@ impl Fake {
             .route("/v1/events", post(take))
             .route("/v1/hours", get(hours))
             .route("/v1/summary", get(summary))
+            .route("/v1/export", get(broken_export))
             .route("/v1/cluster", get(cluster_view))
             .route(
                 "/v1/digest",
@@ -179,6 +180,13 @@ async fn summary(Query(parameters): Query<BTreeMap<String, String>>) -> String {
     assert_eq!(parameters["app_id"], "check out/1");
     let border = |name| parameters.get(name).map_or("", String::as_str);
     rollup(&[("asked", format!("{}..{}", border("from"), border("to")).into())]).to_string()
+}
+
+/// More than a server keeps before it sends, and then a failure.
+async fn broken_export() -> Response {
+    let parts = std::iter::repeat_n("a,1\r\n".repeat(100_000), 4).map(Ok).chain([Err("a leader is gone")]);
+    let range = json!({"from": "2026-11-22T00:00:00Z", "to": "2026-11-23T00:00:00Z"}).to_string();
+    ([("hourmark-range", range)], Body::from_stream(futures::stream::iter(parts))).into_response()
 }
 
 async fn cluster_view(State(state): Shared) -> String {

@@ -84,7 +84,10 @@ async fn help_texts_are_the_golden_ones() {
         ("start", &["start", "--help"]),
         ("dev", &["dev", "--help"]),
         ("send", &["send", "--help"]),
+        ("top", &["top", "--help"]),
         ("query", &["query", "--help"]),
+        ("apps", &["apps", "--help"]),
+        ("export", &["export", "--help"]),
         ("status", &["status", "--help"]),
         ("erase", &["erase", "--help"]),
         ("settings", &["settings", "--help"]),
@@ -121,6 +124,11 @@ async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
         (&["fly"][..], "fly"),
         (&["query"], "APP"),
         (&["query", "a", "-o", "xml"], "xml"),
+        (&["query", "a", "--last", "1h", "--from", "-2h"], "--last"),
+        (&["query", "a", "--compare", "week", "--step", "day"], "--step"),
+        (&["top", "--tz", "Paris"], "Europe/Berlin"),
+        (&["top", "--slo", "99"], "--below"),
+        (&["export", "checkout"], "--app"),
         (&["send", "/no/such/file"], "/no/such/file"),
         (&["send", "-", "--timeout", "soon"], "soon"),
         (&["send", "-", "--resume-at", "3"], "--producer"),
@@ -371,6 +379,19 @@ async fn query_says_what_is_not_there_and_exits_with_3() {
         assert_eq!((ran.code, ran.stdout.as_str()), (3, ""));
         assert!(ran.stderr.contains(part), "{}", ran.stderr);
     }
+}
+
+#[tokio::test]
+async fn an_export_that_breaks_off_fails_and_leaves_the_file_as_it_was() {
+    let fake = Fake::start().await;
+    let directory = tempfile::tempdir().unwrap();
+    let path = file(&directory, "apps.csv", b"earlier");
+    for target in [path.as_str(), "-"] {
+        let ran = hourmark(&["export", target, "--server", &fake.address], b"").await;
+        assert!(ran.code == 4 && ran.stderr.contains("broke off"), "{}", ran.stderr);
+    }
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), "earlier");
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
 #[tokio::test]

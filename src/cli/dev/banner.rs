@@ -3,14 +3,9 @@
 use super::child::Plan;
 use super::directory::Directory;
 use crate::cli::failure::Exit;
-use crate::cli::process::quoted;
+use crate::cli::process::{program, quoted};
 use cluster::environment::{SystemClock, WallClock};
 use std::process::ExitStatus;
-
-/// The command that started this program, so that printed commands can be pasted.
-fn program() -> String {
-    std::env::args().next().unwrap_or_else(|| "hourmark".into())
-}
 
 /// The text that is printed once the cluster is complete.
 pub fn text(plans: &[Plan], directory: &Directory) -> String {
@@ -23,10 +18,12 @@ fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
     let addresses: String = plans.iter().map(|plan| format!("  {:<10}  {}\n", plan.name, plan.url())).collect();
     let nodes = if plans.len() == 1 { "one node is".to_owned() } else { format!("{} nodes are", plans.len()) };
     format!(
-        "\n{nodes} up and ready for events; {data}\n\n{addresses}  all routes  {url}/\n\n\
+        "\n{nodes} up and ready for events; {data}\n\n{addresses}  dashboard   {url}/\n\n\
          Send an event:\n  \
          curl -sS {url}/v1/events -H 'Content-Type: application/x-ndjson' -d '{{\"app_id\":\"checkout\",\"timestamp\":\"{now}\",\"response_time_ms\":12.75}}'\n\
          Send a file of them:\n  {program} send events.ndjson --server {url}\n\
+         See which apps are slowest, and which got slower this week:\n  {program} top --server {url}\n  \
+         {program} top --compare week --by p95_change --server {url}\n\
          Ask for an app's hours:\n  {program} query checkout --server {last_url}\n\
          Look at the cluster:\n  {program} status --server {url}\n\n\
          Ctrl-C stops all nodes.\n",
@@ -89,8 +86,9 @@ mod tests {
             "2 nodes are up",
             "node-1      http://127.0.0.1:3600\n",
             "node-2      http://127.0.0.1:3610\n",
-            "all routes  http://127.0.0.1:3600/\n",
+            "dashboard   http://127.0.0.1:3600/\n",
             r#"-d '{"app_id":"checkout","timestamp":"2026-11-22T20:15:03.123Z","response_time_ms":12.75}'"#,
+            "target/release/hourmark top --server http://127.0.0.1:3600\n",
             "target/release/hourmark query checkout --server http://127.0.0.1:3610\n",
         ] {
             assert!(text.contains(part), "{part} is missing in:\n{text}");

@@ -78,7 +78,8 @@ Examples:
   hourmark send export.csv --app Service --value Took --unit s --timezone Europe/Berlin
   hourmark send --follow /var/log/nginx/access.log --fixed-app shop
 
-After a run that failed midway, the message tells how to go on without counting anything twice.")]
+After a run that failed midway, the message tells how to go on without counting anything twice.
+Then look at them: `hourmark top`, or the dashboard at the node's address.")]
 pub struct Arguments {
     /// The files; - or nothing is stdin
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]

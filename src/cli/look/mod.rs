@@ -1,0 +1,10 @@
+//! What `query`, `top`, `apps` and `export` have in common: their flags, how they ask, and how answers are shown to people.
+
+pub mod asker;
+pub mod chart;
+pub mod figure;
+pub mod flags;
+pub mod hints;
+pub mod row;
+pub mod sheet;
+pub mod times;
