@@ -31,7 +31,8 @@ pub struct Found {
 /// At least one rollup.
 pub async fn rollups(asker: &Asker<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
     let (question, Range { from, to, last, tz }) = (Question { asker, arguments }, &arguments.range);
-    let is_fixed = from.iter().chain(to).all(|time| Hour::parse_border(time).is_some());
+    // An empty time, as of a variable that is not set, counts as not given.
+    let is_fixed = from.iter().chain(to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
         Step::Total => question.total().await?,
         _ if arguments.measures.has_shares() => question.series(step).await?,
