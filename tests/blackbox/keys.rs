@@ -87,9 +87,12 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/apps",
         "POST /v1/erase",
         "POST /v1/events",
+        "GET /v1/export",
         "GET /v1/hours",
         "GET /v1/hours/2026-01-01T12",
+        "GET /v1/series",
         "GET /v1/summary",
+        "GET /v1/top",
     ];
     assert_eq!(passing(&tenant), unnamed);
     assert_eq!(ask(node, &reader, "GET /v1/apps/9/hours/2026-01-01T12", "").body["count"], 1);

@@ -141,8 +141,8 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
     };
     cluster.nodes.iter().for_each(check);
     cluster.wait_identical();
-    cluster.nodes.iter_mut().for_each(|node| drop(node.signal("KILL")));
-    cluster.nodes.iter_mut().for_each(|node| drop(node.launch()));
+    cluster.nodes.iter_mut().for_each(|node| _ = node.signal("KILL"));
+    cluster.nodes.iter_mut().for_each(|node| _ = node.launch());
     cluster.wait_whole(3);
     eventually("quarters after the restart", || cluster.nodes.iter().all(is_on).then_some(()));
     cluster.nodes.iter().for_each(check);
@@ -185,7 +185,7 @@ fn watch_gets_a_table_and_a_program_below_it_json() {
     let watched = |rest: &str| {
         let mut shell = Command::new(&watch);
         shell.env_clear().envs([("TERM", "xterm"), ("LANG", "C.UTF-8"), ("COLUMNS", "60"), ("PATH", "/usr/bin:/bin")]);
-        let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let command = format!("'{}' top --server {}{rest}", env!("CARGO_BIN_EXE_hourmark"), node.http);
         writeln!(shell.stdin.take().unwrap(), "echo \"$(sh -c \"{command}\")\"").unwrap();
         String::from_utf8(shell.wait_with_output().unwrap().stdout).unwrap()
