@@ -32,7 +32,7 @@ QUESTIONS = {
     "one app by the day": "/v1/series?app_id=service-000007&last=30d&step=day&tz=Europe/Paris",
     "error budget of one app": "/v1/summary?app_id=service-000007&last=30d&below=30&slo=99&compare=week",
     "export as CSV": "/v1/export?last=1h&format=csv",
-    "PromQL, top 10": "/api/v1/query?" + urllib.parse.urlencode({"query": 'topk(10, hourmark_response_time_seconds{quantile="0.99"})'}),
+    "PromQL, top 10": "/api/v1/query?" + urllib.parse.urlencode({"query": 'topk(10, hourmark_response_time_quantile_seconds{quantile="0.99"})'}),
 }
 
 

@@ -37,7 +37,7 @@ http {{
   client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path other; uwsgi_temp_path other; scgi_temp_path other;
   server {{
     listen 127.0.0.1:{TLS} ssl http2; ssl_certificate server.pem; ssl_certificate_key server.key;
-    location /hourmark/ {{ proxy_pass http://127.0.0.1:{NODE}/; }}
+    location /hourmark/ {{ proxy_pass http://127.0.0.1:{NODE}/; proxy_http_version 1.1; }}
     location /locked/ {{ auth_basic locked; auth_basic_user_file users; proxy_pass http://127.0.0.1:{NODE}/; }}
     location /down/ {{ proxy_pass http://127.0.0.1:{NOBODY}/; }}
     location /page {{ proxy_pass http://127.0.0.1:{PAGES}; }}
