@@ -28,7 +28,7 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "http_addr",
-        what: "Address for clients: events, queries, metrics, and a page that lists all routes. With 0.0.0.0 the \
+        what: "Address for clients: events, queries, metrics, and the dashboard. With 0.0.0.0 the \
                node listens on every interface, and others are told the host of `cluster_addr`.",
         why: "loopback, because a cluster without keys is open to all who reach it; 3600 is the seconds of an hour",
         empty_default: "",

@@ -1,8 +1,8 @@
 //! The answers of a node that is still starting: it is alive, and what it waits for.
 
+use super::health;
 use super::metrics::metrics_answer;
 use super::state::RETRY_AFTER;
-use super::health;
 use crate::dashboard;
 use crate::http::Problem;
 use crate::metrics::Metrics;

@@ -63,7 +63,7 @@ pub fn plan_or_failure(
         Err(Unread { message, plan }) => {
             let hint = match plan {
                 Some(_) => "\nIf later lines are better, --keep-going reads on.",
-                None if has_more => "\nIf NDJSON follows these first lines, --keep-going reads on to it.",
+                None if has_more => "; if NDJSON follows these first lines, --keep-going reads on to it",
                 None => "",
             };
             Err(Failure::new(Exit::Failed, format!("{name} is not read: {message}{hint}")))
