@@ -407,7 +407,10 @@ mod tests {
         let mut found = 0;
         for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
             let path = page.unwrap().path();
-            let page = if path.is_file() { std::fs::read_to_string(&path).unwrap() } else { continue };
+            if path.extension().is_none_or(|kind| kind != "md") {
+                continue;
+            }
+            let page = std::fs::read_to_string(&path).unwrap();
             for name in page.split(|letter| !is_of_a_name(letter)).filter(|word| word.starts_with("hourmark_")) {
                 assert!(text.contains(&format!("\n{name}")), "{} names {name}", path.display());
                 found += 1;
