@@ -407,7 +407,8 @@ mod tests {
         let mut found = 0;
         for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap() {
             let path = page.unwrap().path();
-            if path.extension().is_none_or(|kind| kind != "md") {
+            // The page on Grafana names the metrics of apps, and is held against a scrape of them.
+            if path.extension().is_none_or(|kind| kind != "md") || path.ends_with("grafana.md") {
                 continue;
             }
             let page = std::fs::read_to_string(&path).unwrap();

@@ -3,6 +3,7 @@
 use super::form::Form;
 use crate::domain::{EventTime, Hour, NS_PER_MS, Quarter, ResponseTime, Rollup, Window};
 use crate::http::testing::{Seen, ask, send};
+use crate::query::promql::DISTRIBUTION;
 use crate::query::testing::{Fake, Leaders};
 use axum::body::Body;
 use axum::http::{Request, header};
@@ -239,6 +240,18 @@ async fn a_scrape_has_the_busiest_apps() {
     assert!(samples.contains(&r#"hourmark_response_time_quantile_seconds{app_id="a",quantile="0.5"} 0.2"#));
     assert!(samples.contains(&r#"hourmark_responses{app_id="q\"\\"} 2"#));
     assert_eq!(fake.query().scrape("b", 2).await.matches("app_id").count(), 15);
+}
+
+#[tokio::test]
+async fn metrics_of_apps_that_the_documentation_names_exist() {
+    let names = |text: &str| -> Vec<String> {
+        let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_alphanumeric());
+        words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
+    };
+    let (scraped, named) =
+        (names(&fake().query().scrape("", 2).await), names(include_str!("../../../../docs/grafana.md")));
+    assert!(!named.is_empty());
+    assert_eq!(named.iter().find(|name| !scraped.contains(name)), None);
 }
 
 #[tokio::test(start_paused = true)]
