@@ -89,12 +89,14 @@ impl From<client::Error> for Failure {
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },
             client::Error::Unavailable { was_reached, .. } => {
-                let hint = if *was_reached {
-                    "A node was reached: `hourmark status` shows whether a majority is there."
-                } else {
-                    "Is a node running? Name others with --server URL."
+                let message = error.to_string();
+                let hint = match was_reached {
+                    // The node has named the cause, and what to look for.
+                    true if message.contains("`hourmark status`") => "",
+                    true => "\nA node was reached: `hourmark status` shows whether a majority is there.",
+                    false => "\nIs a node running? Name others with --server URL.",
                 };
-                Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
+                Failure::new(Exit::Unavailable, message + hint)
             }
             client::Error::Unreachable { .. } | client::Error::BrokenOff { .. } => {
                 Failure::new(Exit::Unavailable, error.to_string())

@@ -37,7 +37,8 @@ impl From<ReadError> for Error {
         match error {
             ReadError::Failed(reason) => Error::Failed(reason),
             ReadError::NoReplica => {
-                Error::Unavailable("this node holds no replica of the partition; ask another node".to_owned())
+                let advice = "ask another node, or with the default consistency";
+                Error::Unavailable(format!("this node holds no replica of the partition; {advice}"))
             }
             other => Error::Unavailable(other.to_string()),
         }

@@ -289,7 +289,7 @@ async fn summary(
             }
             let Times { from, to } = Times::from(&range.period(window));
             let (app_id, hours, measured) = (app.to_string(), summary.hours, measures.of(&summary.rollup));
-            let (compared, cut) = (compared.as_ref().map(Times::from), range.cut(window));
+            let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
             Ok(Ok((SummaryAnswer { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
         };
         let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {

@@ -1,7 +1,8 @@
 //! Ranges of time as people write them, and the windows that answer them. Pure.
 //!
 //! An answer has the windows that begin in its range. One that is counted back from now (`last=1h`, `from=-1h`) also has the window
-//! that it begins in: just after the full hour it would else have next to nothing.
+//! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
+//! with and follows directly: the same events on both sides would hide a change.
 
 use super::scan::PERIODS_MAX;
 use crate::domain::{EventTime, Hour, Quarter, Window, parse_duration};
@@ -33,6 +34,8 @@ pub struct TimeRange {
     is_relative: bool,
     /// Whether `to` is now, or lies as far before it as this range before the one that it is compared with.
     ends_now: bool,
+    /// Where the range ends that it is compared with, unless the two were asked to overlap.
+    follows: EventTime,
     zone: Zone,
     now: EventTime,
 }
@@ -47,8 +50,8 @@ pub enum Step {
     Month,
 }
 
-/// Says that the numbers are not of the range that was asked for, because that begins or ends within a window. Also there if the days of a
-/// series do.
+/// Says that the numbers are not of the range that was asked for, because that begins or ends within a window. Also there if only the days
+/// of a series do, or the range that is compared with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Cut {
     /// What was asked for, UTC.
@@ -81,7 +84,8 @@ impl TimeRange {
     pub fn parse(text: RangeText<'_>, now: EventTime) -> Result<TimeRange, Problem> {
         let zone = text.tz.map(str::parse).transpose().map_err(|why| Problem::bad_parameter("tz", why))?;
         let zone = zone.unwrap_or_else(Zone::utc);
-        let mut range = TimeRange { from: None, to: None, is_relative: false, ends_now: false, zone, now };
+        let mut range =
+            TimeRange { from: None, to: None, is_relative: false, ends_now: false, follows: EventTime(0), zone, now };
         if let Some(last) = text.last {
             if text.from.or(text.to).is_some() {
                 return Err(Problem::bad_parameter("last", "stands for from and to: give either"));
@@ -118,25 +122,31 @@ impl TimeRange {
 
     /// The range that the parameter `compare` names, and this one, which then has an end.
     pub fn with_earlier(self, compare: Option<&str>) -> Result<(Option<TimeRange>, TimeRange), Problem> {
-        let shift = match compare {
+        let (shift, hours) = match compare {
             None => return Ok((None, self)),
             Some(_) if self.from.is_none() => return Err(Problem::bad_parameter("compare", "needs `from` or `last`")),
-            Some("hour") => 1.hours(),
-            Some("day") => 1.days(),
-            Some("week") => 1.weeks(),
+            Some("hour") => (1.hours(), 1),
+            Some("day") => (1.days(), 24),
+            Some("week") => (1.weeks(), 7 * 24),
             Some(other) => {
                 return Err(Problem::bad_parameter("compare", format!("{other:?} is not hour, day or week")));
             }
         };
         let range = self.or_until_now();
-        let shifted = |time: Option<EventTime>| Some(range.shifted(time?, -shift).unwrap_or_default());
-        Ok((Some(TimeRange { from: shifted(range.from), to: shifted(range.to), ..range.clone() }), range))
+        let shifted = |time| range.shifted(time, -shift).unwrap_or_default();
+        let (from, to) = range.ends();
+        let is_apart = range.is_relative && from >= earlier(to, Duration::from_hours(hours));
+        let follows = if is_apart { shifted(to) } else { EventTime(0) };
+        let before =
+            TimeRange { from: Some(shifted(from)), to: Some(shifted(to)), follows: shifted(follows), ..range.clone() };
+        Ok((Some(before), TimeRange { follows, ..range }))
     }
 
     /// The windows that answer it.
     pub fn period(&self, window: Window) -> Range<Quarter> {
         let (from, to) = self.ends();
-        let start = if self.is_relative { window.floor(from) } else { window.ceil(from) };
+        let start =
+            if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
         start..window.ceil(to).max(start)
     }
 
@@ -158,6 +168,11 @@ impl TimeRange {
     pub fn cut(&self, window: Window) -> Option<Cut> {
         let ((from, to), period) = (self.ends(), self.period(window));
         (period.start.start() != from || (period.end.start() != to && !self.ends_now)).then(|| self.as_cut(window))
+    }
+
+    /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
+    pub fn cut_with(&self, before: Option<&TimeRange>, window: Window) -> Option<Cut> {
+        self.cut(window).or_else(|| before?.cut(window))
     }
 
     /// Its periods, one for each step, and what to say if they are not quite these. Days, weeks (from Monday) and months are those of the

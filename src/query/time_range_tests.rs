@@ -97,6 +97,30 @@ fn the_week_before_has_the_same_local_times() {
     assert_eq!(refused(range("").unwrap().with_earlier(Some("week"))), "compare");
 }
 
+#[test]
+fn a_window_is_on_both_sides_of_a_comparison_only_if_the_ranges_overlap() {
+    for (query, compare, window, periods) in [
+        ("last=1h", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=30m", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=1h", "hour", Window::Quarter, "10-28T21:15 10-28T22:15, 10-28T22:15 10-28T23:15"),
+        ("last=1h", "day", Window::Hour, "10-27T22:00 10-28T00:00, 10-28T22:00 10-29T00:00"),
+        ("last=7d", "week", Window::Hour, "10-15T00:00 10-22T00:00, 10-22T00:00 10-29T00:00"),
+        ("last=3h", "hour", Window::Hour, "10-28T19:00 10-28T23:00, 10-28T20:00 10-29T00:00"),
+    ] {
+        let (before, now) = range(query).unwrap().with_earlier(Some(compare)).unwrap();
+        let both = format!("{}, {}", short(&before.unwrap().period(window)), short(&now.period(window)));
+        assert_eq!(both, periods, "{query} {compare}");
+    }
+}
+
+#[test]
+fn a_cut_of_the_earlier_range_alone_is_told() {
+    let day = range("from=2026-10-05&to=2026-10-06&tz=Australia/Lord_Howe").unwrap();
+    let (before, day) = day.with_earlier(Some("day")).unwrap();
+    assert_eq!(day.cut(Window::Hour), None);
+    assert_eq!(day.cut_with(before.as_ref(), Window::Hour).unwrap().answered.from, "2026-10-03T14:00:00Z");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
     #[test]

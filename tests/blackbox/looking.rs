@@ -108,8 +108,10 @@ fn days_are_those_of_the_zone_and_a_cut_is_told() {
         let (code, _, told) = run(node, &format!("{command} --from 2025-10-25T10:30:00Z --to 2025-10-25T13"));
         assert_eq!(
             (code, told.as_str()),
-            (0, "note: windows are 1h long, so this is from 2025-10-25 11:00 to 13:00 UTC\n")
+            (0, "note: this is read in whole hours, so it is from 2025-10-25 11:00 to 13:00 UTC\n")
         );
+        let (_, _, told) = run(node, &format!("{command} --from 2025-10-25T10:10 --to 2025-10-25T10:40"));
+        assert!(told.contains("none begins in this range: widen it"), "{command}: {told}");
     }
     let (code, _, told) = run(node, "query cart --step 15m");
     assert!(code == 2 && told.contains("--step: ") && told.contains("settings --window 15m"), "{told}");
@@ -137,7 +139,11 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
         // One hour has no quarters, so all apps are answered in hours.
         let (_, csv, told) = run(node, &format!("export {half}"));
         assert!(csv.contains("\nnew,2026-03-01 10:00:00,2026-03-01 11:00:00,3,"), "{csv}");
-        assert!(names(&csv) == ["new", "old"] && told.contains("windows are 1h long"), "{csv}{told}");
+        assert!(names(&csv) == ["new", "old"] && told.contains("in whole hours"), "{csv}{told}");
+        let (code, _, told) = run(node, "query new --from 2026-03-01T10:30 --to 2026-03-01T10:45");
+        assert!(code == 3 && told.contains("--step 15m"), "{told}");
+        let (_, table, told) = run(node, "query old --step 15m -o table");
+        assert!(table.starts_with("old by hour") && told.contains("have no quarters"), "{table}{told}");
     };
     cluster.nodes.iter().for_each(check);
     cluster.wait_identical();

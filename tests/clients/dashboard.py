@@ -152,6 +152,16 @@ def quarantined_entries_are_listed(page: Page, url: str) -> None:
     expect(page.get_by_text("3 events not counted")).to_be_visible()
 
 
+def numbers_beside_old_nodes_are_called_this_nodes_own(page: Page, url: str) -> None:
+    confirmed = re.compile(r"/v1/(top|series)\?(?!.*consistency=local)")
+    page.route(confirmed, lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "not all nodes can answer this"}))
+    page.goto(url)
+    expect(names(page).first).to_be_visible()
+    expect(page.get_by_role("status")).to_contain_text("These numbers are this node's own")
+    page.unroute(confirmed)
+    expect(page.get_by_role("status")).to_be_empty()
+
+
 def refusal_of(url: str, headers: dict[str, str]) -> tuple[int, Message, bytes]:
     try:
         urllib.request.urlopen(urllib.request.Request(url, headers=headers))
@@ -235,7 +245,8 @@ def click_through(browser: Browser) -> None:
     with cluster(1, PORT) as alone:
         for check in (a_new_user_finds_what_got_slower_in_an_old_file, ranges_are_those_of_the_zone,
                       apps_are_sorted_and_searched_and_links_keep_that, an_app_of_one_event_and_any_name_is_live,
-                      long_lists_grow_and_all_views_fit_a_phone, quarantined_entries_are_listed, a_closed_cluster_asks_for_a_key):
+                      long_lists_grow_and_all_views_fit_a_phone, quarantined_entries_are_listed,
+                      numbers_beside_old_nodes_are_called_this_nodes_own, a_closed_cluster_asks_for_a_key):
             # Where clocks are never changed, a week before now is always 168 hours before.
             with tab(browser, timezone_id="Asia/Tokyo") as page:
                 check(page, alone.urls[0])

@@ -21,6 +21,13 @@ pub struct Cut {
     pub window: String,
 }
 
+impl Cut {
+    /// Whether the answer is in whole hours.
+    pub fn is_in_hours(&self) -> bool {
+        self.window == "1h"
+    }
+}
+
 /// What a row is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Step {
@@ -92,15 +99,17 @@ impl Clock {
     }
 
     /// The line that tells of a cut.
-    pub fn cut(&self, Cut { asked, answered, window }: &Cut) -> String {
+    pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
-        match is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
-            true => format!(
-                "note: windows are {window} long, so steps begin with the first one after midnight in {}",
-                self.0
-            ),
-            false => format!("note: windows are {window} long, so this is {}", self.range(answered)),
-        }
+        let windows = if cut.is_in_hours() { "hours" } else { "quarters of an hour" };
+        let so = if is_same(&answered.from, &answered.to) {
+            "and none begins in this range: widen it".to_owned()
+        } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
+            format!("so steps begin with the first one after midnight in {}", self.0)
+        } else {
+            format!("so it is {}", self.range(answered))
+        };
+        format!("note: this is read in whole {windows}, {so}")
     }
 
     /// The first day of the day, week or month that a time is in.

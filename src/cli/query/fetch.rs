@@ -45,8 +45,27 @@ pub async fn rollups(asker: &Asker<'_>, arguments: &Arguments, step: Step) -> Re
     }
     let given = [("from", from), ("to", to), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time.as_ref()?))).collect();
-    let cut = found.cut.map(|cut| format!("\n{}", arguments.range.clock().cut(&cut))).unwrap_or_default();
-    Err(Failure::new(Exit::NotFound, format!("{} has no events{range}{cut}", arguments.app)))
+    let Some(cut) = found.cut else {
+        return Err(Failure::new(Exit::NotFound, format!("{} has no events{range}", arguments.app)));
+    };
+    let note = note(asker, arguments, step, &cut).await;
+    let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
+    Err(Failure::new(Exit::NotFound, format!("{} has no {what}{range}\n{note}", arguments.app)))
+}
+
+/// What to say of a cut, and how to do without it if there are quarters.
+pub async fn note(asker: &Asker<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
+    let note = arguments.range.clock().cut(cut);
+    match step {
+        Step::Quarter if cut.is_in_hours() => format!(
+            "note: some of these hours have no quarters, so this is in hours {}",
+            arguments.range.clock().range(&cut.answered)
+        ),
+        Step::Hour if arguments.range.last.is_none() && (Question { asker, arguments }).has_whole_total().await => {
+            note + "\nThere are quarters of an hour for this very range: --step 15m, or --step total"
+        }
+        _ => note,
+    }
 }
 
 struct Question<'a> {
@@ -97,6 +116,11 @@ impl Question<'_> {
         let Arguments { range, measures, compare, .. } = self.arguments;
         let total: Box<RawValue> = self.ask("summary", [range.parameters(*compare), measures.parameters()]).await?;
         Ok(Found { cut: Row::read(&total)?.cut, rollups: vec![total], next: None })
+    }
+
+    /// Whether the range as a whole is answered without a cut.
+    async fn has_whole_total(&self) -> bool {
+        self.total().await.is_ok_and(|total| total.cut.is_none())
     }
 
     async fn series(&self, step: Step) -> Result<Found, Failure> {

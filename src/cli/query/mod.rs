@@ -9,8 +9,8 @@ use super::failure::{Exit, Failure, Outcome};
 use super::look::asker::{Asker, Asking};
 use super::look::flags::{Compare, Measures, Range};
 use super::look::hints;
-use super::look::times::Step;
-use super::output::{self, Output};
+use super::look::times::{Cut, Step};
+use super::output::{self, Format, Output};
 use super::process::tell;
 use super::screen::Screen;
 use show::View;
@@ -72,8 +72,15 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         found => found?,
     };
     let has_quantiles = arguments.measures.quantiles.is_some();
-    let view = View { app, step, has_quantiles, clock: &clock, screen: Screen::of_stdout() };
-    output::print(&view.render(&found, arguments.output.format())?)?;
-    found.cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    let format = arguments.output.format();
+    // Programs find the rollups under the name of the step that they asked for.
+    let is_in_hours =
+        step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
+    let shown = if is_in_hours { Step::Hour } else { step };
+    let view = View { app, step: shown, has_quantiles, clock: &clock, screen: Screen::of_stdout() };
+    output::print(&view.render(&found, format)?)?;
+    if let Some(cut) = &found.cut {
+        tell(fetch::note(&asker, arguments, step, cut).await);
+    }
     Ok(())
 }

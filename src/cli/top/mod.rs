@@ -86,11 +86,16 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         asker.ask("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
     let top: Top = serde_json::from_str(answer.get()).map_err(unreadable)?;
     if top.total.is_none() {
+        if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {
+            return Err(Failure::new(Exit::NotFound, format!("nothing was read\n{}", clock.cut(cut))));
+        }
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
         let hint = hints::for_range(&asker, selection, &clock, *compare, &again).await;
         let range = clock.range(&Times { from: top.from, to: top.to });
-        return Err(Failure::new(Exit::NotFound, format!("no events {range}{hint}")));
+        let whose = as_flags(&selection.parameters());
+        let whose = if whose.is_empty() { whose } else { format!(" of apps with{whose}") };
+        return Err(Failure::new(Exit::NotFound, format!("no events{whose} {range}{hint}")));
     }
     let cut = top.cut.clone();
     let has_quantiles = arguments.measures.quantiles.is_some();

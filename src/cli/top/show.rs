@@ -93,7 +93,7 @@ impl View<'_> {
         }
         if rows.iter().any(|row| row.curve.is_some()) {
             let curves = rows.iter().map(|row| chart::small_curve(row.curve.as_deref().unwrap_or_default()));
-            columns.push(Column::charts(format!("{title} over 24 hours"), 2, curves));
+            columns.push(Column::charts(format!("{title} over 24 hours"), 1, curves));
         }
         columns
     }

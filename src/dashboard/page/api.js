@@ -81,6 +81,8 @@ function probe() {
   if (session.isProbing) return;
   session.isProbing = true;
   get("v1/apps", { limit: 1 })
+    // Beside nodes that are not updated there is a majority, and still no confirmed answer over many apps.
+    .then(() => get("v1/top", { prefix: "~", limit: 1 }))
     .then(
       () => {
         session.isLocal = false;

@@ -98,7 +98,9 @@ async function lastWeek(app, times, summary, signal) {
   });
   /** @type {SeriesAnswer} */
   const { points } = await ask("v1/series", { ...app, ...moved(times, -shift) }, signal);
-  return points.map(point => ({ ...point, ...moved(point, shift) }));
+  // An hour without quarters may reach beyond the chart.
+  const isWithin = (/** @type {Times} */ { to }) => Date.parse(to) <= Date.parse(times.to);
+  return points.map(point => ({ ...point, ...moved(point, shift) })).filter(isWithin);
 }
 
 /** @type {View} */

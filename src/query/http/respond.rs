@@ -8,7 +8,7 @@ use crate::query::csv::{Shape, Table};
 use crate::query::error::Error;
 use crate::query::execute::Query;
 use crate::query::request::{Consistency, parse_quantiles};
-use crate::query::time_range::Cut;
+use crate::query::time_range::{Cut, Times};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -178,8 +178,11 @@ pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
             if is_known { " there" } else { "" }
         ),
     };
-    if let Some(Cut { answered, window, .. }) = cut.filter(|_| is_known) {
-        detail += &format!("; windows are {window} long, so this was read from {} to {}", answered.from, answered.to);
+    if let Some(Cut { answered: Times { from, to }, window, .. }) = cut.filter(|_| is_known) {
+        detail += &match from == to {
+            true => format!("; it is read in windows of {window}, and none begins in this range: widen it"),
+            false => format!("; it is read in windows of {window}, from {from} to {to}"),
+        };
     }
     let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
     Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })

@@ -177,7 +177,7 @@ impl Top {
             change: change(found.total(0), found.total(now)),
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
             curves: self.curve.map(|_| Times { from: day.start.to_string(), to: day.end.to_string() }),
-            cut: self.range.cut(window),
+            cut: self.range.cut_with(self.before.as_ref(), window),
             as_of: None,
         };
         Ok((answer, as_of))
