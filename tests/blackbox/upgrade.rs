@@ -6,6 +6,32 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::process::{Command, Stdio};
 
+fn without_quantiles(answer: &Value) -> Value {
+    match answer {
+        Value::Array(all) => all.iter().map(without_quantiles).collect(),
+        Value::Object(fields) => {
+            let others = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "median_ms" | "quantiles"));
+            others.map(|(name, value)| (name.clone(), without_quantiles(value))).collect()
+        }
+        other => other.clone(),
+    }
+}
+
+/// 0.1.0 gave the value of the rank `floor(q·(n−1))`, where quantiles are interpolated now. Asked for that very rank, a node gives the same.
+fn check_quantiles(node: &Node, old: &Value) {
+    let what = old["hour"].as_str().map_or("summary".to_owned(), |hour| format!("hours/{}", &hour[..13]));
+    let last = (old["count"].as_f64().unwrap() - 1.0).max(1.0);
+    for quantile in old["quantiles"].as_array().unwrap() {
+        let q = (quantile["q"].as_f64().unwrap() * last).floor() / last;
+        let path = format!("/v1/apps/{}/{what}?q={q}", old["app_id"].as_str().unwrap());
+        let new = eventually(&path, || node.get(&path).filter(|answer| answer.status != 503)).body;
+        for field in ["value_ms", "low_ms", "high_ms"] {
+            let (new, old) = (new["quantiles"][0][field].as_f64().unwrap(), quantile[field].as_f64().unwrap());
+            assert!((new - old).abs() <= old * 1e-9, "{path}: {field} is {new}, and was {old}");
+        }
+    }
+}
+
 #[test]
 fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
     let directory = tempfile::tempdir().unwrap();
@@ -22,7 +48,9 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
         node.start();
         for (path, expected) in &answers {
             let answer = eventually(path, || node.get(path).filter(|answer| answer.status != 503));
-            assert_eq!(answer.body, *expected, "{path}");
+            assert_eq!(without_quantiles(&answer.body), without_quantiles(expected), "{path}");
+            let rollups = expected["hours"].as_array().map_or(std::slice::from_ref(expected), Vec::as_slice);
+            rollups.iter().filter(|old| old["count"].is_u64()).for_each(|old| check_quantiles(&node, old));
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
         eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 3));
