@@ -1,29 +1,34 @@
 //! Refused lines by app and reason. Senders choose the apps, so only so many get a series of their own.
 
 use cluster::environment::lock;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex};
 
 /// Series that name an app, since the node's start. Further refusals count under their reason alone.
 const NAMED_MAX: usize = 200;
 
-type Labels = [(&'static str, String); 2];
-
 /// The counters. Clones share them.
-#[derive(Clone, Default)]
-pub struct RejectionCounts {
-    family: Family<Labels, Counter>,
-    named: Arc<Mutex<BTreeSet<Labels>>>,
+#[derive(Debug, Clone, Default)]
+pub struct RejectionCounts(Arc<Mutex<Counts>>);
+
+/// Not the library's `Family`: that writes its series in a random order, and a simulated run could not be repeated.
+#[derive(Debug, Default)]
+struct Counts {
+    by_app_and_reason: BTreeMap<(String, String), u64>,
+    /// How many of them name an app.
+    named: usize,
 }
 
 impl RejectionCounts {
     pub(super) fn register(registry: &mut Registry) -> RejectionCounts {
         let counts = RejectionCounts::default();
-        let help = "Lines refused, by reason and app; the app is empty where it is not known, or beyond 200 series";
-        registry.register("rejections", help, counts.family.clone());
+        registry.register_collector(Box::new(counts.clone()));
         // A family without a series is not shown, and nobody would find it.
         counts.add("", "invalid_json", 0);
         counts
@@ -31,14 +36,23 @@ impl RejectionCounts {
 
     /// Counts refused lines. `app` may be empty.
     pub fn add(&self, app: &str, reason: &str, count: u64) {
-        let mut labels = [("app_id", app.to_owned()), ("reason", reason.to_owned())];
-        let mut named = lock(&self.named);
-        if named.len() < NAMED_MAX && !app.is_empty() {
-            named.insert(labels.clone());
-        } else if !named.contains(&labels) {
-            labels[0].1.clear();
+        let (mut labels, mut counts) = ((app.to_owned(), reason.to_owned()), lock(&self.0));
+        if !app.is_empty() && !counts.by_app_and_reason.contains_key(&labels) {
+            if counts.named < NAMED_MAX { counts.named += 1 } else { labels.0.clear() }
         }
-        self.family.get_or_create(&labels).inc_by(count);
+        *counts.by_app_and_reason.entry(labels).or_default() += count;
+    }
+}
+
+impl Collector for RejectionCounts {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let help = "Lines refused, by reason and app; the app is empty where it is not known, or beyond 200 series";
+        let mut family = encoder.encode_descriptor("rejections", help, None, MetricType::Counter)?;
+        for ((app, reason), count) in &lock(&self.0).by_app_and_reason {
+            let labels = [("app_id", app.as_str()), ("reason", reason.as_str())];
+            ConstCounter::new(*count).encode(family.encode_family(&labels)?)?;
+        }
+        Ok(())
     }
 }
 
@@ -57,6 +71,7 @@ mod tests {
         let series: Vec<_> =
             text.lines().filter_map(|line| line.strip_prefix("hourmark_ingest_rejections_total")).collect();
         assert_eq!(series.len(), NAMED_MAX + 2);
+        assert!(series.is_sorted(), "{series:?}");
         for expected in [
             r#"{app_id="a \"b\" \\",reason="negative"} 2"#,
             r#"{app_id="0",reason="negative"} 2"#,
