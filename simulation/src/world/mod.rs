@@ -236,9 +236,11 @@ impl World {
         std::mem::replace(&mut self.node(number).down_ms, RESTART_MS)
     }
 
-    /// Gives the operator an order.
+    /// Gives the operator an order. A plan without one loses nothing but refused clones, which are no members and need no removing.
     fn order(&self, order: Order) {
-        self.shared.orders.borrow_mut().push_back(order);
+        if self.shared.plan.has_operator() {
+            self.shared.orders.borrow_mut().push_back(order);
+        }
     }
 
     fn start(&mut self, number: u64) {
