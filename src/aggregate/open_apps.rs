@@ -4,9 +4,11 @@
 //! events of an app, each of another hour, and each window that is touched has to be loaded from memory. Recording many events at
 //! once touches each window once, which makes folding cheaper.
 
-use crate::domain::{AppId, Hour, ResponseTime, Rollup, SketchConfig, Values};
+use crate::domain::{AppId, EventTime, Hour, Quarter, ResponseTime, Rollup, SketchConfig, Values, Window};
+use cluster::environment::lock;
 use hashbrown::HashTable;
-use std::ops::Range;
+use std::ops::{Bound, Range, RangeBounds};
+use std::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Events buffered for one app at most: ten for each of 24 hours. They take 4 KiB, less than the windows of most such apps.
@@ -18,11 +20,14 @@ const PENDING_BYTES: usize = 4;
 const PENDING_RUN_BYTES: usize = 4;
 
 /// Apps in the order they came.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub struct OpenApps {
     /// Places in `apps`, by the hash of the name.
     index: HashTable<u32>,
     apps: Vec<OpenApp>,
+    /// Places in `apps`, ascending by name, as of the last time that somebody wanted them so. Without it each page of a question over all
+    /// apps would go through all of them.
+    by_name: Mutex<Vec<u32>>,
 }
 
 /// An app's open windows, and its buffered events.
@@ -32,7 +37,7 @@ pub struct OpenApp {
     pub id: AppId,
     windows: Windows,
     pending: Vec<Pending>,
-    /// How many runs of events of one hour `pending` has.
+    /// How many runs of events of one window `pending` has.
     pending_runs: usize,
 }
 
@@ -44,13 +49,32 @@ struct Windows(Vec<(Hour, Rollup)>);
 #[derive(Debug, Clone, Copy)]
 pub struct Pending {
     /// Its window.
-    pub hour: Hour,
-    /// Its quarter of that hour, if quarters are kept.
-    pub quarter: Option<u8>,
+    pub window: WindowKey,
     /// Whether the window was sealed before the event's entry.
     pub is_late: bool,
     /// Its response time.
     pub value: ResponseTime,
+}
+
+/// An hour, or one of its quarters. It is one number, because events are sorted by it: a second field costs a fifth more instructions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WindowKey(u32);
+
+impl WindowKey {
+    /// The lowest bit says whether the others are a quarter to keep apart. If not, they are the first quarter of the hour.
+    pub fn at(time: EventTime, window: Window) -> WindowKey {
+        let (mask, flag) = if window == Window::Quarter { (!0, 1) } else { (!3, 0) };
+        WindowKey((Quarter::at(time).0 & mask) << 1 | flag)
+    }
+
+    /// Its hour.
+    pub fn hour(self) -> Hour {
+        Quarter(self.0 >> 1).hour()
+    }
+
+    fn quarter(self) -> Option<u8> {
+        (self.0 & 1 == 1).then_some(Quarter(self.0 >> 1).place())
+    }
 }
 
 impl OpenApps {
@@ -76,19 +100,39 @@ impl OpenApps {
 
     /// All apps, ascending by name.
     pub fn sorted(&self) -> Vec<&OpenApp> {
-        self.first(usize::MAX, |_| true)
+        self.first(Bound::Unbounded, "", usize::MAX)
     }
 
-    /// The first `limit` apps whose names are `wanted`, ascending by name.
-    pub fn first(&self, limit: usize, wanted: impl Fn(&str) -> bool) -> Vec<&OpenApp> {
-        let by_name = |one: &&OpenApp, other: &&OpenApp| one.id.cmp(&other.id);
-        let mut apps: Vec<&OpenApp> = self.apps.iter().filter(|app| wanted(app.id.as_str())).collect();
-        if limit < apps.len() {
-            apps.select_nth_unstable_by(limit, by_name);
-            apps.truncate(limit);
+    /// The first `limit` apps from a name on that begin with `prefix`, ascending by name.
+    pub fn first(&self, from: Bound<&str>, prefix: &str, limit: usize) -> Vec<&OpenApp> {
+        let mut by_name = lock(&self.by_name);
+        self.add_new_apps(&mut by_name);
+        let is_before = |name: &str| name < prefix || !RangeBounds::<str>::contains(&(from, Bound::Unbounded), name);
+        let start = by_name.partition_point(|place| is_before(self.name(*place)));
+        let apps = by_name[start..].iter().map(|place| &self.apps[*place as usize]);
+        apps.take_while(|app| app.id.as_str().starts_with(prefix)).take(limit).collect()
+    }
+
+    /// Few new apps cost few comparisons, however many there are already.
+    fn add_new_apps(&self, by_name: &mut Vec<u32>) {
+        let mut new: Vec<u32> = (by_name.len() as u32..self.apps.len() as u32).collect();
+        if new.is_empty() {
+            return;
         }
-        apps.sort_unstable_by(by_name);
-        apps
+        new.sort_unstable_by_key(|place| self.name(*place));
+        let (mut all, mut rest) = (Vec::with_capacity(self.apps.len()), by_name.as_slice());
+        for place in new {
+            let before;
+            (before, rest) = rest.split_at(rest.partition_point(|other| self.name(*other) < self.name(place)));
+            all.extend_from_slice(before);
+            all.push(place);
+        }
+        all.extend_from_slice(rest);
+        *by_name = all;
+    }
+
+    fn name(&self, place: u32) -> &str {
+        self.apps[place as usize].id.as_str()
     }
 
     fn insert(&mut self, name: &str, hash: u64) -> u32 {
@@ -105,10 +149,10 @@ impl OpenApp {
     #[inline]
     pub fn add(&mut self, events: impl ExactSizeIterator<Item = Pending>) {
         self.pending.reserve(events.len());
-        let mut last = self.pending.last().map(|last| last.hour);
+        let mut last = self.pending.last().map(|last| last.window);
         for event in events {
-            self.pending_runs += usize::from(last != Some(event.hour));
-            last = Some(event.hour);
+            self.pending_runs += usize::from(last != Some(event.window));
+            last = Some(event.window);
             self.pending.push(event);
         }
     }
@@ -116,7 +160,7 @@ impl OpenApp {
     /// An estimate of the bytes that the buffered events add to a checkpoint, never less than half of them.
     pub fn pending_bytes(&self) -> usize {
         // An event may stand in its quarter and in the sketch of its hour.
-        let copies = 1 + usize::from(self.pending.last().is_some_and(|event| event.quarter.is_some()));
+        let copies = 1 + usize::from(self.pending.last().is_some_and(|event| event.window.quarter().is_some()));
         copies * PENDING_BYTES * self.pending.len() + PENDING_RUN_BYTES * self.pending_runs
     }
 
@@ -136,22 +180,24 @@ impl OpenApp {
     /// The deltas of these hours, ascending, buffered events included.
     pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup)> {
         let mut windows = Windows(self.windows.0.iter().filter(|(hour, _)| hours.contains(hour)).cloned().collect());
-        let mut pending: Vec<_> = self.pending.iter().filter(|event| hours.contains(&event.hour)).copied().collect();
+        let mut pending: Vec<_> =
+            self.pending.iter().filter(|event| hours.contains(&event.window.hour())).copied().collect();
         windows.record(&mut pending, config);
         windows.0
     }
 
     /// The hours that have an event, in no order, some of them several times.
     pub fn filled_hours(&self) -> impl Iterator<Item = Hour> {
-        self.windows.0.iter().map(|(hour, _)| *hour).chain(self.pending.iter().map(|event| event.hour))
+        self.windows.0.iter().map(|(hour, _)| *hour).chain(self.pending.iter().map(|event| event.window.hour()))
     }
 
     /// The first and the last hour that has an event.
     pub fn span(&self) -> Option<(Hour, Hour)> {
         let windows = self.windows.0.first().zip(self.windows.0.last()).map(|((first, _), (last, _))| (*first, *last));
-        self.pending.iter().fold(windows, |span, Pending { hour, .. }| {
-            let (first, last) = span.unwrap_or((*hour, *hour));
-            Some((first.min(*hour), last.max(*hour)))
+        self.pending.iter().fold(windows, |span, event| {
+            let hour = event.window.hour();
+            let (first, last) = span.unwrap_or((hour, hour));
+            Some((first.min(hour), last.max(hour)))
         })
     }
 }
@@ -159,18 +205,12 @@ impl OpenApp {
 impl Windows {
     /// Records events, each in its window. Returns about how many more bytes the windows take in a checkpoint.
     fn record(&mut self, events: &mut [Pending], config: &SketchConfig) -> usize {
-        events.sort_unstable_by_key(|event| event.hour);
-        let by_hour = events.chunk_by_mut(|one, other| one.hour == other.hour);
-        let grown = by_hour.map(|events| {
-            let window = self.window(events[0].hour);
+        events.sort_unstable_by_key(|event| event.window);
+        let grown = events.chunk_by(|one, other| one.window == other.window).map(|events| {
+            let (key, late) = (events[0].window, events.iter().filter(|event| event.is_late).count());
+            let window = self.window(key.hour());
             let bytes_before = encoded_bytes(window);
-            if events[0].quarter.is_some() {
-                events.sort_unstable_by_key(|event| event.quarter);
-            }
-            for events in events.chunk_by(|one, other| one.quarter == other.quarter) {
-                let late = events.iter().filter(|event| event.is_late).count();
-                window.record_in(events[0].quarter, events.iter().map(|event| event.value), late, config);
-            }
+            window.record_in(key.quarter(), events.iter().map(|event| event.value), late, config);
             encoded_bytes(window).saturating_sub(bytes_before)
         });
         grown.sum()
@@ -191,15 +231,14 @@ impl Windows {
 
 /// An estimate of the bytes that a delta takes in a checkpoint, never less than half of them. An empty delta takes none.
 fn encoded_bytes(delta: &Rollup) -> usize {
-    let quarters: usize = delta.quarters().into_iter().flatten().map(encoded_bytes).sum();
-    quarters
-        + match delta.values() {
-            Values::Exact(values) if values.is_empty() => 0,
-            // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
-            Values::Exact(values) => 64 + 6 * values.len(),
-            // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
-            Values::Sketch(sketch) => 32 + 3 * sketch.width(),
-        }
+    let own = |rollup: &Rollup| match rollup.values() {
+        Values::Exact(values) if values.is_empty() => 0,
+        // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
+        Values::Exact(values) => 64 + 6 * values.len(),
+        // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
+        Values::Sketch(sketch) => 32 + 3 * sketch.width(),
+    };
+    own(delta) + delta.quarters().map_or(0, |quarters| quarters.iter().map(own).sum())
 }
 
 /// The low bits of XXH3 are the app's slot, and a partition's apps share many of them. The hash table needs bits that differ, so
@@ -213,7 +252,19 @@ mod tests {
     use super::*;
 
     fn event(hour: u32, value: u64) -> Pending {
-        Pending { hour: Hour(hour), quarter: None, is_late: value.is_multiple_of(2), value: ResponseTime(value) }
+        let window = WindowKey::at(Hour(hour).start(), Window::Hour);
+        Pending { window, is_late: value.is_multiple_of(2), value: ResponseTime(value) }
+    }
+
+    #[test]
+    fn a_key_has_the_hour_and_the_quarter_of_any_time() {
+        for (time, place) in [(EventTime(0), 0), (EventTime(4_500_000), 1), (EventTime(EventTime::end().0 - 1), 3)] {
+            let [whole, part] = [Window::Hour, Window::Quarter].map(|window| WindowKey::at(time, window));
+            assert_eq!(
+                (whole.hour(), whole.quarter(), part.hour(), part.quarter()),
+                (time.hour(), None, time.hour(), Some(place))
+            );
+        }
     }
 
     #[test]
@@ -226,6 +277,23 @@ mod tests {
         assert_eq!(all, [("a".to_owned(), Some((Hour(9), Hour(10)))), ("b".to_owned(), Some((Hour(5), Hour(7))))]);
         assert!(apps.find("b").is_some() && apps.find("c").is_none());
         assert!(apps.find_or_insert("c").1);
+    }
+
+    #[test]
+    fn pages_have_the_apps_that_came_between_them() {
+        let (mut apps, mut names) = (OpenApps::default(), std::collections::BTreeSet::new());
+        for round in 0..40u32 {
+            for name in (0..round % 7).map(|number| format!("{:x}", (round * 7 + number) * 97 % 251)) {
+                apps.find_or_insert(&name);
+                names.insert(name);
+            }
+            for (after, prefix) in [("", ""), ("3", "a"), ("a4", "a"), ("c", "a")] {
+                let page: Vec<_> =
+                    apps.first(Bound::Excluded(after), prefix, 9).iter().map(|app| app.id.as_str()).collect();
+                let wanted = names.iter().filter(|name| name.as_str() > after && name.starts_with(prefix));
+                assert_eq!(page, wanted.take(9).collect::<Vec<_>>(), "{round} {after} {prefix}");
+            }
+        }
     }
 
     #[test]

@@ -4,18 +4,16 @@
 //! is that each entry is folded into exactly one table whose checkpoint is applied.
 
 use super::imports::{Arrival, Imports};
-use super::open_apps::{OpenApps, PENDING_MAX, Pending};
+use super::open_apps::{OpenApp, OpenApps, PENDING_MAX, Pending, WindowKey};
 use super::watermark::Watermark;
-use crate::domain::{
-    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Quarter, ResponseTime, Rollup, SketchConfig, Window,
-};
+use crate::domain::{Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig, Window};
 use crate::format::{
     self, AppHours, AppSelection, Batch, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned, Tally,
 };
 use std::ops::{Bound, Range, RangeBounds};
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be folded.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct WindowTable {
     apps: OpenApps,
     tally: Tally,
@@ -195,8 +193,8 @@ impl WindowTable {
     /// The selected apps in the order of their names, each with its first and last hour in the table.
     pub fn apps(&self, selection: &AppSelection) -> Vec<AppHours> {
         let AppSelection { prefix, after, apps_max } = selection;
-        let is_selected = |name: &str| name.starts_with(prefix) && after.as_deref().is_none_or(|after| name > after);
-        let apps = self.apps.first(*apps_max, is_selected).into_iter();
+        let apps =
+            self.apps.first(after.as_deref().map_or(Bound::Unbounded, Bound::Excluded), prefix, *apps_max).into_iter();
         apps.filter_map(|app| app.span().map(|(first, last)| AppHours { app: app.id.clone(), first, last })).collect()
     }
 
@@ -204,14 +202,15 @@ impl WindowTable {
     pub fn scan(&self, selection: &ScanSelection, config: &SketchConfig) -> Scanned {
         let ScanSelection { apps: filter, periods, reads_max, .. } = selection;
         let names = (selection.first_name(), Bound::Unbounded);
-        let is_selected = |name: &str| RangeBounds::<str>::contains(&names, name) && filter.has(name);
+        let is_on_page = |app: &&OpenApp| RangeBounds::<str>::contains(&names, app.id.as_str());
         let apps = match filter.is_prefix {
-            true => self.apps.first(reads_max.saturating_add(1), is_selected),
-            false => self.apps.find(&filter.text).filter(|app| is_selected(app.id.as_str())).into_iter().collect(),
+            true => self.apps.first(names.0, &filter.text, reads_max.saturating_add(1)),
+            false => self.apps.find(&filter.text).filter(is_on_page).into_iter().collect(),
         };
         let (mut scanned, mut reads, span) = (Scanned::default(), 0, periods.span());
         for (place, app) in apps.iter().enumerate() {
-            let deltas = app.deltas(&span, config);
+            // Apps that are not wanted count towards the limit too: folding waits for this.
+            let deltas = if filter.has(app.id.as_str()) { app.deltas(&span, config) } else { Vec::new() };
             deltas.iter().for_each(|(hour, delta)| scanned.add(&app.id, *hour, delta, periods, config));
             reads += 1 + deltas.len();
             if reads >= *reads_max && place + 1 < apps.len() {
@@ -259,11 +258,11 @@ impl WindowTable {
             self.bytes -= app.pending_bytes();
             let mut late = 0;
             app.add(events.iter().map(|(time, value)| {
-                let at = Quarter::at(*time);
-                let (hour, quarter) = (at.hour(), (self.window == Window::Quarter).then_some(at.place()));
+                let window = WindowKey::at(*time, self.window);
+                let hour = window.hour();
                 let is_late = u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour));
                 late += u64::from(is_late);
-                Pending { hour, quarter, is_late, value: *value }
+                Pending { window, is_late, value: *value }
             }));
             self.late += late;
             if app.pending() >= self.pending_max {
