@@ -56,7 +56,7 @@ pub struct Pending {
     pub value: ResponseTime,
 }
 
-/// An hour, or one of its quarters. It is one number, because events are sorted by it: a second field costs a fifth more instructions.
+/// An hour, or one of its quarters. It is one number, because events are sorted by it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WindowKey(u32);
 
@@ -147,14 +147,12 @@ impl OpenApps {
 impl OpenApp {
     /// Buffers events.
     #[inline]
-    pub fn add(&mut self, events: impl ExactSizeIterator<Item = Pending>) {
-        self.pending.reserve(events.len());
-        let mut last = self.pending.last().map(|last| last.window);
-        for event in events {
-            self.pending_runs += usize::from(last != Some(event.window));
-            last = Some(event.window);
-            self.pending.push(event);
-        }
+    pub fn add(&mut self, events: impl Iterator<Item = Pending>) {
+        let before = self.pending.len();
+        self.pending.extend(events);
+        let changes =
+            self.pending[before.saturating_sub(1)..].windows(2).filter(|pair| pair[0].window != pair[1].window);
+        self.pending_runs += changes.count() + usize::from(before == 0 && !self.pending.is_empty());
     }
 
     /// An estimate of the bytes that the buffered events add to a checkpoint, never less than half of them.

@@ -256,9 +256,9 @@ impl WindowTable {
             let (events, others) = rest.split_at(room.min(rest.len()));
             rest = others;
             self.bytes -= app.pending_bytes();
-            let mut late = 0;
+            let (mut late, length) = (0, self.window);
             app.add(events.iter().map(|(time, value)| {
-                let window = WindowKey::at(*time, self.window);
+                let window = WindowKey::at(*time, length);
                 let hour = window.hour();
                 let is_late = u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour));
                 late += u64::from(is_late);

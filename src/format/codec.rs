@@ -122,7 +122,11 @@ impl<'a> Reader<'a> {
     }
 
     /// The next varint, below 2^64.
-    #[inline]
+    #[inline(always)]
+    #[allow(
+        clippy::inline_always,
+        reason = "with so many callers a hint is not taken, and calls are a fifth of decoding a batch"
+    )]
     pub fn varint(&mut self) -> Result<u64, Error> {
         // Nearly all varints have one to three bytes.
         match *self.rest {
