@@ -67,7 +67,7 @@ impl Operator {
         }
     }
 
-    /// What is computed is no longer the metric that it was computed of.
+    /// A computed value loses the name of its metric, as in Prometheus.
     fn labels(self, labels: Labels) -> Labels {
         if matches!(self, Operator::Keep(_)) { labels } else { labels.unnamed() }
     }
