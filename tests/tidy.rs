@@ -53,6 +53,7 @@ const WALLS: &[(&str, &[&str])] = &[
 const CLUSTER_MODULES: &[&str] = &[
     "planted",
     "ids",
+    "history",
     "environment",
     "secret",
     "tls",

@@ -4,6 +4,7 @@ use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::environment::Environment;
 use crate::error::Error;
+use crate::history::{self, Observation};
 use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId, Term};
 use crate::log::Activity;
 use crate::membership::command::{Command, Outcome, Standing};
@@ -297,7 +298,10 @@ impl Cluster {
         if let Some(to) = best.filter(|_| view.is_leader) {
             let group = replica.inner.group.id();
             match replica.inner.group.transfer(to).await {
-                Ok(()) => tracing::info!(%group, %to, "handing leadership over"),
+                Ok(()) => {
+                    tracing::info!(%group, %to, "handing leadership over");
+                    history::record(Observation::LeadershipTransferred);
+                }
                 Err(error) => tracing::info!(%group, %to, %error, "leadership was not handed over"),
             }
         }

@@ -4,6 +4,7 @@
 //! certificate itself, so that a wrong file cannot shut its node out, and writes down the names that it has seen.
 
 use crate::config::{Config, PROTECTION_LEVEL};
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, NodeId};
 use crate::membership::command::{Command, Standing};
 use crate::membership::protection::{JoinToken, invitation};
@@ -32,6 +33,7 @@ pub async fn run(node: Arc<Node>) {
                     steward::propose(&node, &Command::Encrypt { certified, invitations }).await;
                     if node.state().protection.is_encrypted() {
                         tracing::info!("all nodes have certificates: plain text between them is refused from now on");
+                        history::record(Observation::EncryptionEnforced);
                     }
                 }
                 Err(reason) if reason != last_reason => {

@@ -3,6 +3,7 @@
 
 use crate::environment::{Backoff, is_exhausted};
 use crate::error::Error;
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, LogPosition, NodeId, PartitionId};
 use crate::membership::command::Standing;
 use crate::node::{Node, Obstacle};
@@ -173,6 +174,7 @@ async fn open_rebuilt(node: &Arc<Node>, partition: PartitionId) -> Result<Option
             return Ok(Some(obstacle));
         }
         tracing::info!(%partition, "a lost store was rebuilt from another replica");
+        history::record(Observation::StoreRebuilt);
     }
     open(node, group, machine).await?;
     Ok(None)
@@ -222,8 +224,10 @@ async fn open_machine(node: &Arc<Node>, partition: PartitionId) -> Result<Arc<dy
     let started = Instant::now();
     let opened = node.host().open(partition, settings(node)).await;
     let machine = opened.map_err(|source| Error::Open { group: partition.into(), source })?;
-    let offset = machine.durable().position.map(|position| position.offset.0);
+    let durable = machine.durable().position.map(|position| position.offset);
+    let offset = durable.map(|offset| offset.0);
     tracing::debug!(partition = partition.0, offset, elapsed = ?started.elapsed(), "a partition's store is open");
+    history::record(Observation::StoreOpened { partition, durable });
     Ok(machine)
 }
 

@@ -27,7 +27,8 @@
 //! - `envelope`, `message`, [`transport`]: how nodes talk to each other.
 //! - [`log`]: the write-ahead log of all groups.
 //! - [`listener`]: accepts connections for all protocols. [`tls`]: certificates. `secret`: keys and tokens.
-//! - `state_machine`: what the product supplies. [`environment`]: network, disk, clock, random numbers, tasks. `ids`.
+//! - `state_machine`: what the product supplies. [`environment`]: network, disk, clock, random numbers, tasks.
+//! - `history`: typed observations for a simulator. `ids`.
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
@@ -40,6 +41,8 @@ mod encryption;
 mod envelope;
 pub mod environment;
 mod error;
+#[doc(hidden)]
+pub mod history;
 mod hosting;
 mod ids;
 mod level;

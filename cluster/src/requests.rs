@@ -3,6 +3,7 @@
 use crate::admission;
 use crate::envelope;
 use crate::environment::lock;
+use crate::history::{self, Observation};
 use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::log::Log;
 use crate::membership::command::Command;
@@ -72,6 +73,7 @@ impl RequestHandler {
         if why == IncarnationRefusal::AlsoRuns && now < since + DUPLICATE_TIMEOUT {
             return Ok(());
         }
+        history::record(Observation::IncarnationRejected);
         Err(format!(
             "node {by} does not talk to this process: {why}. Two processes must not run as node {own}, nor one with an older copy of \
              its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node. If it was \

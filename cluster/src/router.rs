@@ -8,6 +8,7 @@
 
 use crate::envelope;
 use crate::environment::Backoff;
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, NodeId, Offset, PartitionId};
 use crate::message;
 use crate::node::Node;
@@ -123,6 +124,7 @@ impl Node {
             }
             if is_unknown && group.partition().is_some() {
                 tracing::debug!(%group, "append again");
+                history::record(Observation::AppendRetried);
                 self.append_retries.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -183,6 +185,7 @@ impl Node {
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
             Err(error) => {
                 tracing::debug!(%group, %leader, %error, "an append did not get through");
+                history::record(Observation::ForwardFailed);
                 return Ok(if error.may_have_arrived() { Attempt::Again } else { Attempt::Elsewhere(None) });
             }
         };

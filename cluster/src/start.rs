@@ -5,6 +5,7 @@ use crate::config::{Config, ip_of};
 use crate::encryption;
 use crate::environment::{Environment, Listener, is_exhausted};
 use crate::error::Error;
+use crate::history::{self, Observation};
 use crate::hosting;
 use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::level;
@@ -249,6 +250,7 @@ async fn identify(
     };
     write(Identity::Entered { cluster, node }).await.map_err(disk("writing the identity"))?;
     tracing::info!(%cluster, %node, "entered the cluster");
+    history::record(Observation::NodeJoined);
     Ok(OwnNode { cluster, node, is_founding: false, has_taken_part: false })
 }
 
@@ -300,7 +302,11 @@ async fn assemble(
     has_taken_part: bool,
 ) -> Result<(Arc<Node>, Arc<RequestHandler>), Error> {
     let Presence { identity, address, incarnations, trust, gate } = presence;
-    let log = crate::log::Log::open(environment, config.log.clone()).await?;
+    let log = crate::log::Log::open(environment, config.log.clone()).await;
+    if matches!(log, Err(crate::log::Error::Damaged { .. })) {
+        history::record(Observation::LogDamaged);
+    }
+    let log = log?;
     let machine = Arc::new(machine);
     let metadata = log.group(GroupId::METADATA);
     let logged = metadata.state();

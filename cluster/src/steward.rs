@@ -8,6 +8,7 @@
 
 use crate::config::Build;
 use crate::envelope;
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, LogPosition, NodeId, PartitionId};
 use crate::membership::command::{Command, Outcome, Standing};
 use crate::membership::machine;
@@ -131,6 +132,10 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             let (is_alive, is_caught_up) = (|member| node.is_alive(member), |member| replica.is_caught_up(member));
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
             tracing::info!(group = %replica.inner.group.id(), ?step, "changing members");
+            history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
+            if matches!(step, Step::Finish) {
+                history::record(Observation::MembershipChangeResumed);
+            }
             match timeout(STEP_TIMEOUT, apply(&replica, view.members_at, &step)).await {
                 // The next round shows whether the other node has taken over.
                 Ok(Ok(())) if matches!(step, Step::HandOver(_)) => break,

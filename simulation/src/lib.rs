@@ -11,6 +11,7 @@
 //!   kernel                machines and the network between them
 //!   environment           a node's network, disk, clock, random numbers, tasks
 //!   workload, client      what clients do;  oracle: what they know
+//!   observe               typed observations from inside the nodes;  logging: their log messages, for people
 //!   invariants            what must hold;   coverage: what must have happened
 //!   trace, timeline       what was seen, for a hash and for people
 //! ```
@@ -34,7 +35,7 @@ pub mod environment;
 mod html;
 mod invariants;
 mod kernel;
-mod message;
+mod logging;
 mod node_start;
 mod observe;
 mod oracle;

@@ -1,22 +1,17 @@
-//! Reads the product's log messages while it runs, on all levels.
+//! Receives the nodes' [`Observation`]s and passes them to the invariants, the coverage counters and the timeline.
 //!
-//! This is the simulator's only view inside: who leads, what is applied, what is purged, which rare situation was reached.
-//! Here aggregators are also made to panic, on the message that says which entry they aggregate.
+//! This is the simulator's only view inside a node: who leads, what is applied, what is purged, which rare situation was reached.
+//! It also injects panics into aggregators, at the observation that names the entry they are about to aggregate.
 
 use crate::coverage;
 use crate::invariants::Watch;
 use crate::kernel::time;
-use crate::message::Message;
 use crate::timeline;
-use crate::trace;
-use cluster::HISTORY;
+use cluster::Offset;
+use cluster::history::{self, Observation};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::rc::Rc;
-use tracing::field::{Field, Visit};
-use tracing::subscriber::{DefaultGuard, Interest};
-use tracing::{Event, Level, Metadata, Subscriber, span};
 
 /// How often aggregating one entry panics at most: after one more panic the product would quarantine the entry.
 const PANICS_MAX: u32 = 2;
@@ -25,7 +20,7 @@ thread_local! {
     static OBSERVER: RefCell<Observer> = RefCell::new(Observer::default());
 }
 
-/// Where messages go, and which aggregators are to panic.
+/// Where observations go, and which aggregators are to panic.
 #[derive(Default)]
 struct Observer {
     watch: Option<Rc<RefCell<Watch>>>,
@@ -33,15 +28,25 @@ struct Observer {
     panics_left: BTreeMap<Option<String>, u64>,
     poisons_left: u64,
     /// How often each entry has caused a panic, by offset and checksum; poisoned entries are not counted.
-    panics: BTreeMap<(u64, u64), u32>,
+    panics: BTreeMap<(Offset, u32), u32>,
     /// Entries at which every aggregator panics, by offset and checksum.
-    poisoned: BTreeSet<(u64, u64)>,
+    poisoned: BTreeSet<(Offset, u32)>,
 }
 
-/// Observes the product's messages until the guard is dropped. `watch` gets all of them.
-pub fn listen(watch: Rc<RefCell<Watch>>) -> DefaultGuard {
+/// Ends the observation when it is dropped.
+pub struct Guard;
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        history::set_observer(None);
+    }
+}
+
+/// Observes the nodes on this thread until the guard is dropped. `watch` receives every observation.
+pub fn start(watch: Rc<RefCell<Watch>>) -> Guard {
     OBSERVER.with_borrow_mut(|observer| *observer = Observer { watch: Some(watch), ..Observer::default() });
-    tracing::subscriber::set_default(MessageSubscriber)
+    history::set_observer(Some(dispatch));
+    Guard
 }
 
 /// Makes the next `times` aggregators panic at their next entry, on one machine or on any.
@@ -73,88 +78,25 @@ pub fn stop_panics() {
     });
 }
 
-/// Receives the product's messages, and the spans by which turmoil shows which host is running.
-struct MessageSubscriber;
-
-impl Subscriber for MessageSubscriber {
-    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if self.enabled(metadata) { Interest::always() } else { Interest::never() }
+fn dispatch(observation: Observation<'_>) {
+    let machine = time::running();
+    if let Observation::EntryApplied { .. } = observation {
+        assert!(!machine.is_empty(), "an entry is applied outside of all machines: has turmoil's span changed?");
     }
-
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        let target = metadata.target();
-        // Besides events this lets `tracing::enabled!` through, by which the product asks whether to log the checksums of
-        // entries.
-        let is_ours = target == HISTORY || target.starts_with("cluster") || target.starts_with("hourmark");
-        is_turn(metadata) || !metadata.is_span() && is_ours
-    }
-
-    fn new_span(&self, span: &span::Attributes<'_>) -> span::Id {
-        let mut turn = Turn::default();
-        span.record(&mut turn);
-        span::Id::from_u64(turn.0 as u64 + 1)
-    }
-
-    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
-
-    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
-
-    fn event(&self, event: &Event<'_>) {
-        let mut message = Message { machine: time::running(), ..Message::default() };
-        event.record(&mut Fields(&mut message));
-        dispatch(event.metadata(), &message);
-    }
-
-    fn enter(&self, turn: &span::Id) {
-        time::enter(turn.into_u64() as usize - 1);
-    }
-
-    fn exit(&self, _: &span::Id) {
-        time::leave();
-    }
-}
-
-/// Whether a span is the one in which turmoil runs a host.
-fn is_turn(metadata: &Metadata<'_>) -> bool {
-    metadata.is_span() && metadata.name() == "node" && metadata.target().starts_with("turmoil")
-}
-
-/// The number of the machine that a span belongs to.
-#[derive(Default)]
-struct Turn(usize);
-
-impl Visit for Turn {
-    fn record_str(&mut self, field: &Field, value: &str) {
-        if field.name() == "name" {
-            self.0 = time::number(value);
-        }
-    }
-
-    fn record_debug(&mut self, _: &Field, _: &dyn std::fmt::Debug) {}
-}
-
-fn dispatch(metadata: &Metadata<'_>, message: &Message) {
-    coverage::on_message(message);
-    timeline::on_message(message);
-    let level = *metadata.level();
-    // The messages of [`HISTORY`] are too many to print.
-    let is_shown = metadata.target() != HISTORY;
-    if is_shown && level <= Level::INFO {
-        trace::line(format_args!("{} {level}: {}{}", message.machine, message.text, fields(message)));
-    } else if is_shown && level == Level::DEBUG {
-        trace::aside(format_args!("{} {level}: {}{}", message.machine, message.text, fields(message)));
-    }
+    coverage::on_observation(observation);
+    timeline::on_observation(&machine, observation);
     let watch = OBSERVER.with_borrow(|observer| observer.watch.clone());
     if let Some(watch) = watch {
-        watch.borrow_mut().on_message(message);
+        watch.borrow_mut().on_observation(&machine, observation);
     }
-    if message.text == "folding" && must_panic(message) {
-        panic!("simulated: folding entry {:?} panics", message.number("offset"));
+    if let Observation::EntryConsuming { offset, checksum } = observation
+        && must_panic(&machine, (offset, checksum))
+    {
+        panic!("simulated: aggregating entry {offset} panics");
     }
 }
 
-fn must_panic(message: &Message) -> bool {
-    let entry = (message.number("offset").unwrap_or(0), message.number("hash").unwrap_or(0));
+fn must_panic(machine: &str, entry: (Offset, u32)) -> bool {
     OBSERVER.with_borrow_mut(|observer| {
         if observer.poisons_left > 0 {
             observer.poisons_left -= 1;
@@ -163,7 +105,7 @@ fn must_panic(message: &Message) -> bool {
         if observer.poisoned.contains(&entry) {
             return true;
         }
-        let is_meant = |on: &Option<String>| on.as_ref().is_none_or(|machine| *machine == message.machine);
+        let is_meant = |on: &Option<String>| on.as_ref().is_none_or(|name| name == machine);
         let left = observer.panics_left.iter_mut().find(|(on, left)| is_meant(on) && **left > 0);
         let panics = observer.panics.entry(entry).or_default();
         match left {
@@ -175,33 +117,4 @@ fn must_panic(message: &Message) -> bool {
             _ => false,
         }
     })
-}
-
-fn fields(message: &Message) -> String {
-    let mut text = message.rest.clone();
-    for (name, value) in &message.numbers {
-        // Writing to a String cannot fail.
-        let _ = write!(text, " {name}={value}");
-    }
-    text
-}
-
-struct Fields<'a>(&'a mut Message);
-
-impl Visit for Fields<'_> {
-    fn record_u64(&mut self, field: &Field, value: u64) {
-        self.0.numbers.push((field.name(), value));
-    }
-
-    fn record_i64(&mut self, field: &Field, value: i64) {
-        self.0.numbers.push((field.name(), value.cast_unsigned()));
-    }
-
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        // Writing to a String cannot fail.
-        let _ = match field.name() {
-            "message" => write!(self.0.text, "{value:?}"),
-            name => write!(self.0.rest, " {name}={value:?}"),
-        };
-    }
 }

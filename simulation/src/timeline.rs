@@ -1,9 +1,10 @@
 //! Collects what a person wants to see of a run: which nodes were up, who led, faults, acks and reads.
 
 use crate::kernel::time;
-use crate::message::Message;
+use cluster::history::Observation;
 use serde::Serialize;
 use std::cell::RefCell;
+use std::fmt;
 
 /// Above this number of marks, answers of clients are left out: the page would be unreadable.
 const MARKS_MAX: usize = 60_000;
@@ -42,19 +43,19 @@ pub fn mark(lane: &str, kind: &'static str, text: impl FnOnce() -> String) {
     });
 }
 
-/// Adds marks for a log message of the product.
-pub fn on_message(message: &Message) {
-    let group = || message.number("group").unwrap_or(0).to_string();
-    match message.text.as_str() {
-        "leads" => mark(&message.machine, "leads", group),
-        "leads no more" => mark(&message.machine, "leads_no_more", group),
-        "entry quarantined"
-        | "snapshot installed"
-        | "node stops"
-        | "changing members"
-        | "entered the cluster"
-        | "aggregator ended, starting a fresh one" => {
-            mark(&message.machine, "note", || format!("{}{}", message.text, message.rest));
+/// Adds marks for an observation of a node.
+pub fn on_observation(machine: &str, observation: Observation<'_>) {
+    let note = |text: fmt::Arguments<'_>| mark(machine, "note", || text.to_string());
+    match observation {
+        Observation::LeadershipGained { group, .. } => mark(machine, "leads", || group.0.to_string()),
+        Observation::LeadershipLost { group } => mark(machine, "leads_no_more", || group.0.to_string()),
+        Observation::EntryQuarantined { offset } => note(format_args!("entry {offset} quarantined")),
+        Observation::SnapshotInstalled { group, .. } => note(format_args!("snapshot of group {group} installed")),
+        Observation::MembershipChanging { group } => note(format_args!("changing the members of group {group}")),
+        Observation::NodeJoined => note(format_args!("joined the cluster")),
+        Observation::NodeFailed { reason } => note(format_args!("node stops: {reason}")),
+        Observation::ConsumerStopped { partition, reason, .. } => {
+            note(format_args!("aggregator of partition {partition} stopped: {reason}"));
         }
         _ => {}
     }

@@ -58,9 +58,14 @@ pub fn line(line: fmt::Arguments<'_>) {
     });
 }
 
+/// Returns whether readable lines are printed.
+pub fn is_verbose() -> bool {
+    TRACE.with(|trace| trace.borrow().is_verbose)
+}
+
 /// Prints a line if the trace is verbose, without recording it.
 pub fn aside(line: fmt::Arguments<'_>) {
-    if TRACE.with(|trace| trace.borrow().is_verbose) {
+    if is_verbose() {
         say(format_args!("{:>10.3}s  {line}", time::now().as_secs_f64()));
     }
 }

@@ -19,6 +19,7 @@ use crate::format::{Checkpoint, CheckpointAnswer, Consumed, Entry, OpenSelection
 use crate::metrics::AggregateMetrics;
 use bytes::Bytes;
 use cluster::environment::Backoff;
+use cluster::history::{self, Observation};
 use cluster::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
@@ -171,7 +172,7 @@ fn is_gone(aggregator: &ActorRef<AggregatorMessage>) -> bool {
 fn spawn_waker(myself: &ActorRef<AggregatorMessage>, arguments: &Arguments) {
     let (aggregator, progress) = (myself.clone(), arguments.progress.clone());
     let mut applied = arguments.partition.applied();
-    arguments.environment.tasks.spawn("aggregator waker", async move {
+    arguments.environment.tasks.spawn(history::WAKER_TASK, async move {
         while applied.changed().await.is_ok() && !is_gone(&aggregator) {
             if progress.take_wake_permit() && aggregator.cast(AggregatorMessage::Wake).is_err() {
                 return;
@@ -310,7 +311,7 @@ impl State {
             metrics: self.arguments.metrics.clone(),
         };
         let (aggregator, tasks) = (myself.clone(), self.arguments.environment.tasks.clone());
-        self.arguments.environment.tasks.spawn("checkpoint proposal", async move {
+        self.arguments.environment.tasks.spawn(history::CHECKPOINT_TASK, async move {
             // Encoding thousands of windows takes long. Entries are folded and reads are answered meanwhile.
             let encoded = AssertUnwindSafe(tasks.background(encode)).catch_unwind().await;
             let answer = match encoded {
@@ -334,6 +335,9 @@ impl State {
         let metrics = &self.arguments.metrics;
         if !matches!(answer, Ok(CheckpointAnswer::Applied) | Err(ProposeError::Unfit(_))) {
             metrics.checkpoints_failed.inc();
+        }
+        if matches!(answer, Err(ProposeError::Unknown(_))) {
+            history::record(Observation::CheckpointOutcomeUnknown);
         }
         match answer? {
             CheckpointAnswer::Applied => {

@@ -8,6 +8,7 @@ use super::window_table::{EarlierHours, History, WindowTable};
 use crate::domain::{AppId, Hour};
 use crate::format::{self, CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined};
 use bytes::Bytes;
+use cluster::history::{self, Observation};
 use cluster::{Committed, HISTORY, Offset, Payload};
 use std::collections::VecDeque;
 
@@ -138,6 +139,9 @@ impl Filling {
     ) -> Result<Result<(), format::Error>, Overtaken> {
         arguments.progress.folding(offset);
         tracing::debug!(target: HISTORY, offset = offset.0, hash = crc32c::crc32c(payload), "folding");
+        if history::is_observed() {
+            history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
+        }
         let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);
         let history = History { imports: &mut self.imports, earlier };
         let folded = acceptance.map(|acceptance| {
@@ -149,6 +153,7 @@ impl Filling {
 
     fn quarantine(&mut self, offset: Offset, events: u64, reason: &str, payload: Bytes) {
         tracing::error!(%offset, events, reason, "entry quarantined");
+        history::record(Observation::EntryQuarantined { offset });
         self.table.quarantine(Quarantined { offset: offset.0, events, reason: reason.to_owned(), payload });
     }
 }

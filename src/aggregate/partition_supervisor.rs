@@ -14,6 +14,7 @@ use super::registry::Registry;
 use super::settings::Settings;
 use crate::metrics::AggregateMetrics;
 use cluster::environment::Environment;
+use cluster::history::{self, Observation};
 use cluster::{Offset, PartitionId, Term};
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -181,6 +182,7 @@ impl State {
         let pause = RESTART_PAUSE_MIN * 2u32.pow(self.deaths_in_a_row.min(6));
         self.deaths_in_a_row += 1;
         tracing::warn!(partition = %self.arguments.id, ?entry, reason, ?pause, "aggregator ended, starting a fresh one");
+        history::record(Observation::ConsumerStopped { partition: self.arguments.id, panicked_at: entry, reason });
         myself.send_after(pause, move || PartitionMessage::Restart(term));
     }
 
@@ -198,6 +200,7 @@ impl State {
             running.seen_at = Instant::now();
         } else if running.seen_at.elapsed() >= self.arguments.settings.stall_after {
             tracing::error!(partition = %self.arguments.id, ?folded, ?applied, "aggregator stalls, replacing it");
+            history::record(Observation::ConsumerStalled);
             running.seen_at = Instant::now();
             running.aggregator.kill();
         }

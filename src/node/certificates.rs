@@ -3,6 +3,7 @@
 use crate::config::Config;
 use crate::metrics::Level;
 use cluster::environment::Environment;
+use cluster::history::{self, Observation};
 use cluster::tls::{Error, Pem, Purpose, Tls};
 use std::io;
 use std::sync::Arc;
@@ -74,7 +75,10 @@ impl Files {
             if found != seen {
                 // Files are replaced one after the other, so an error may pass by itself.
                 match found.clone().and_then(|pem| tls.replace(&pem).map_err(|error| self.blame(&error))) {
-                    Ok(()) => tracing::info!(file, "new certificates are in use"),
+                    Ok(()) => {
+                        tracing::info!(file, "new certificates are in use");
+                        history::record(Observation::CertificatesReloaded);
+                    }
                     Err(reason) => tracing::warn!(%reason, "the certificates of before stay in use"),
                 }
                 seen = found;

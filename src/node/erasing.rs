@@ -7,6 +7,7 @@ use crate::format::Command;
 use crate::rollup::Store;
 use cluster::Cluster;
 use cluster::environment::Environment;
+use cluster::history::{self, Observation};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,6 +76,7 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
                 cluster.scrub_log().await;
                 store.end_scrub().await?;
                 tracing::info!("removed data is gone from the store and the log");
+                history::record(Observation::FilesScrubbed);
             }
             std::io::Result::Ok(())
         };

@@ -12,6 +12,7 @@
 //! ```
 
 use cluster::environment::lock;
+use cluster::history::{self, Observation};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -148,6 +149,7 @@ impl<'r, K: Ord + Clone, V: Clone> Reader<'r, K, V> {
     fn answer(&mut self, value: &V) {
         if !self.sharing.is_empty() {
             tracing::debug!(others = self.sharing.len(), "a read answers others, too");
+            history::record(Observation::ReadShared);
         }
         for caller in self.sharing.drain(..) {
             // An error means that the caller is gone.

@@ -18,6 +18,7 @@ use crate::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
 use crate::format::{self, Checkpoint, CheckpointAnswer, CheckpointReader, Entry, EntryBody, Envelope, StoredRollup};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::history::{self, Observation};
 use cluster::{
     Begun, Committed, DeferredWork, Durable, HISTORY, LogPosition, Offset, Pace, Payload, Snapshot, SnapshotChunks,
     StateMachine,
@@ -239,6 +240,11 @@ impl Shared {
             through = checkpoint.through,
             "checkpoint applied"
         );
+        history::record(Observation::CheckpointApplied {
+            partition: self.id,
+            offset: position.offset,
+            through: Offset(checkpoint.through),
+        });
         self.consumed.send_replace(consumed);
         Ok(CheckpointAnswer::Applied.encode())
     }

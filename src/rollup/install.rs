@@ -19,6 +19,7 @@ use super::tail::Tail;
 use crate::domain::{AppId, Hour};
 use crate::format::StoredRollup;
 use crate::format::codec;
+use cluster::history::{self, Observation};
 use cluster::{Durable, SnapshotChunks};
 use std::collections::BTreeSet;
 use std::io;
@@ -303,6 +304,10 @@ impl Shared {
         drop(recent);
         let offset = durable.map(|position| position.offset.0);
         tracing::info!(partition = self.id.0, offset, "snapshot installed");
+        history::record(Observation::SnapshotInstalled {
+            group: self.id.into(),
+            durable: durable.map(|position| position.offset),
+        });
         self.consumed.send_replace(consumed);
         self.durable.send_replace(durable);
     }

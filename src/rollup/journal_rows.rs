@@ -15,6 +15,7 @@
 
 use super::rows::{ASIDE_MAX, CHANGE_HEADER_BYTES, Row, RowBatch, RowStore, Syncs, Visit, decode, encode};
 use cluster::environment::{Access, Disk, File, is_exhausted, lock};
+use cluster::history::{self, Observation};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::ops::Bound;
@@ -71,6 +72,7 @@ impl JournalRows {
         let was_moved_aside = !is_ours(&*file)?;
         if was_moved_aside {
             tracing::error!(file = %path.display(), "the row journal is not readable and was moved aside; its rows are rebuilt");
+            history::record(Observation::StoreMovedAside);
             drop(file);
             move_aside(&*disk, directory, now_ms, "unopenable")?;
             file = create(&*disk, directory)?;

@@ -17,6 +17,7 @@ use crate::domain::{MS_PER_HOUR, SketchConfig};
 use crate::metrics::StoreMetrics;
 use cluster::PartitionId;
 use cluster::environment::{Environment, is_exhausted, lock};
+use cluster::history::{self, Observation};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -304,6 +305,7 @@ impl Store {
                 Err(Error::Rows(error)) if is_exhausted(&error) => {
                     self.shared.is_disk_full.store(true, Ordering::Relaxed);
                     tracing::error!(%error, "rollups were not written out now; it is tried again");
+                    history::record(Observation::StoreDiskFull);
                     tokio::time::sleep(LOOK_INTERVAL * 10).await;
                 }
                 Err(error) => {

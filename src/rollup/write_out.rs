@@ -17,6 +17,7 @@ use super::state::{Condition, Inner, PartitionState, Shared};
 use super::summary::StateSummary;
 use super::tombstones::Tombstones;
 use cluster::environment::lock;
+use cluster::history::{self, Observation};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -388,6 +389,10 @@ impl Shared {
             rows = captured.taken.rows(),
             "rollups written out"
         );
+        history::record(Observation::StoreFlushed {
+            partition: self.id,
+            durable: position.map(|position| position.offset),
+        });
         self.durable.send_if_modified(|durable| std::mem::replace(durable, position) != position);
     }
 }

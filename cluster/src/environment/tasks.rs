@@ -4,6 +4,7 @@
 //! down. The owner of the node waits for [`Tasks::failed`] next to its own work.
 
 use super::lock::lock;
+use crate::history::{self, Observation};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::future::Future;
@@ -220,6 +221,7 @@ impl Tasks {
             is_first
         });
         tracing::error!(%reason, "node stops");
+        history::record(Observation::NodeFailed { reason: &reason });
     }
 
     /// Waits until the node has to stop, and says why.

@@ -17,6 +17,7 @@ use super::segment::{Draft, PIECE_BYTES, Segment, remove_temporary};
 use super::shared::Shared;
 use super::state::Chore;
 use crate::environment::{Disk, is_exhausted};
+use crate::history::{self, Observation};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub(super) async fn run(shared: &Arc<Shared>) {
                 let was_full = std::mem::replace(&mut shared.lock().is_disk_full, true);
                 if !was_full {
                     tracing::error!(%error, "a log segment cannot be made or removed now, appends are refused");
+                    history::record(Observation::LogDiskFull);
                 }
                 shared.room.notify_waiters();
                 let _ = tokio::time::timeout(shared.config.retry_after, shared.chores.notified()).await;

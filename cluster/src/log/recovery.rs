@@ -25,6 +25,7 @@ use super::index::{Change, Group, Place};
 use super::record::{self, Flaw, Header, Kind};
 use super::segment::{self, FIRST_RECORD, Segment};
 use crate::environment::Disk;
+use crate::history::{self, Observation};
 use crate::ids::GroupId;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -103,6 +104,7 @@ fn settle(
     cleaned.map_err(failed("sync log segment", &current.path))?;
     if !replay.dirty.is_empty() {
         tracing::info!(path = %current.path.display(), "the log ended in a torn write, which was never acknowledged: it is cut");
+        history::record(Observation::TornWriteTruncated);
     }
     Ok(Recovered {
         groups: replay.groups,

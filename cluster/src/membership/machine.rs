@@ -10,7 +10,8 @@ use super::protection::Protection;
 use super::state::{Features, State};
 use crate::envelope;
 use crate::environment::{Environment, lock};
-use crate::ids::{LogPosition, NodeId};
+use crate::history::{self, Observation};
+use crate::ids::{GroupId, LogPosition, NodeId};
 use crate::state_machine::{
     Committed, Durable, KeySource, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
 };
@@ -261,10 +262,11 @@ impl StateMachine for Machine {
         let stored = Stored { node: self.node, ..sent };
         self.persist(&stored).await?;
         let durable = durable_of(&stored);
-        let offset = durable.position.map(|position| position.offset.0);
+        let offset = durable.position.map(|position| position.offset);
         self.held().applied = durable;
         self.state.send_replace(Arc::new(stored.state));
-        tracing::info!(offset, "metadata installed");
+        tracing::info!(offset = offset.map(|offset| offset.0), "metadata installed");
+        history::record(Observation::SnapshotInstalled { group: GroupId::METADATA, durable: offset });
         Ok(())
     }
 }

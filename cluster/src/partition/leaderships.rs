@@ -1,5 +1,6 @@
 //! Which groups this node leads and may serve.
 
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, PartitionId, Term};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,8 +43,14 @@ impl Leaderships {
             }),
         };
         match term {
-            Some(term) if is_news => tracing::debug!(group = group.0, term = term.0, "leads"),
-            None if is_news => tracing::debug!(group = group.0, "leads no more"),
+            Some(term) if is_news => {
+                tracing::debug!(group = group.0, term = term.0, "leads");
+                history::record(Observation::LeadershipGained { group, term });
+            }
+            None if is_news => {
+                tracing::debug!(group = group.0, "leads no more");
+                history::record(Observation::LeadershipLost { group });
+            }
             _ => {}
         }
     }

@@ -11,6 +11,7 @@ use super::read_barrier::{self, Caller, ReadError};
 use super::rebuild;
 use super::rounds::{self, Proposal};
 use crate::environment::lock;
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, NodeId, Offset, PartitionId, Term};
 use crate::raft::{Group, GroupContext, View};
 use crate::state_machine::StateMachine;
@@ -232,7 +233,10 @@ async fn purge(inner: Arc<Inner>) {
             let may_purge = wanted.map(|wanted| inner.purgeable(wanted));
             if let Some(upto) = may_purge.flatten().filter(|upto| inner.is_unpurged(*upto)) {
                 match inner.group.purge(upto).await {
-                    Ok(()) => tracing::debug!(group = inner.group.id().0, offset = upto.0, "log purged"),
+                    Ok(()) => {
+                        tracing::debug!(group = inner.group.id().0, offset = upto.0, "log purged");
+                        history::record(Observation::LogPurged { group: inner.group.id(), through: upto });
+                    }
                     Err(error) => tracing::debug!(group = %inner.group.id(), %error, "the log was not purged"),
                 }
             }

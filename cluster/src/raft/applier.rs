@@ -9,6 +9,7 @@ use super::types::{
     Answer, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
 };
 use crate::environment::{Tasks, lock};
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, LogPosition, Offset};
 use crate::state_machine::{Begun, Committed, DeferredWork, Durable, HISTORY, Pace, Payload, StateMachine};
 use futures::{Stream, TryStreamExt};
@@ -150,6 +151,7 @@ impl Applier {
             hash,
             "applied"
         );
+        history::record(Observation::EntryApplied { group: self.shared.group, position: at, checksum: hash });
         self.state().applied = Some(at);
         self.shared.applied.send_replace(Some(at.offset));
         match (begun, responder) {
@@ -188,9 +190,9 @@ impl Applier {
     }
 }
 
-/// A checksum of an entry for its [`HISTORY`] line; 0 where nobody reads those, so that it costs nothing.
+/// Returns the checksum of an entry for its [`HISTORY`] line and its observation, or 0 if nobody reads either.
 fn fingerprint(payload: &Payload) -> u32 {
-    if !tracing::enabled!(target: HISTORY, tracing::Level::DEBUG) {
+    if !history::is_observed() && !tracing::enabled!(target: HISTORY, tracing::Level::DEBUG) {
         return 0;
     }
     match payload {

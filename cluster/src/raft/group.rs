@@ -10,6 +10,7 @@ use super::types::{Answer, Data, TypeConfig, leadership, log_id, position};
 use super::view::View;
 use super::watchdog;
 use crate::config::Config;
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use crate::log::{Admitted, GroupLog, RECORD_OVERHEAD_BYTES};
 use crate::state_machine::StateMachine;
@@ -243,9 +244,11 @@ impl Group {
         let is_confirmed = timeout(CONFIRM_TIMEOUT, is_confirmed).await.unwrap_or(false);
         if !is_confirmed || !follows(&self.log, &leadership.vote) {
             tracing::debug!(group = self.id.0, "not confirmed by the voters");
+            history::record(Observation::LeadershipUnconfirmed);
             return None;
         }
         tracing::debug!(group = self.id.0, "confirmed by the voters");
+        history::record(Observation::LeadershipConfirmed);
         let mut applied = self.applied();
         let is_applied = applied.wait_for(|applied| *applied >= Some(leadership.committed));
         timeout(APPLIED_TIMEOUT, is_applied).await.ok()?.ok()?;

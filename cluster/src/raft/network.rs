@@ -11,6 +11,7 @@ use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, pos
 use super::wire::{self, Appended, LeadershipTransfer, SnapshotAnswer, SnapshotStep, VoteAnswer};
 use crate::envelope;
 use crate::environment::{Backoff, Entropy};
+use crate::history::{self, Observation};
 use crate::ids::{GroupId, NodeId, Offset};
 use crate::log::GroupLog;
 use crate::message;
@@ -154,6 +155,7 @@ impl Client {
         let begin = SnapshotStep::Begin { transfer, vote: Ballot::from(&vote), last: position(&last), members };
         let timeout = self.network.stall_timeout;
         tracing::info!(group = self.network.group.0, to = %self.target, position = %position(&last), "sending a snapshot");
+        history::record(Observation::SnapshotSending { group: self.network.group });
         let mut answer = self.snapshot_step(&begin, Vec::new(), timeout).await?;
         // One chunk at a time, each after the answer to the one before.
         let mut sequence = 0;

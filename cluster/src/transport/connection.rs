@@ -19,6 +19,7 @@ use super::reader::{FrameReader, ReadError, Received};
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
 use crate::environment::{Backoff, lock};
+use crate::history::{self, Observation};
 use crate::ids::NodeId;
 use crate::listener::Encryption;
 use std::convert::Infallible;
@@ -285,6 +286,7 @@ impl Run {
         drop(state);
         if is_back {
             tracing::info!(node = %self.connection.to, lane = %self.connection.lane, "node answers again");
+            history::record(Observation::ConnectionRestored);
         }
         let Some(caller) = caller else { return Ok(()) };
         if frame != FrameType::Response {
@@ -388,6 +390,7 @@ impl Run {
         }
         if is_news {
             tracing::warn!(node = %to, %lane, %reason, "connection to a node failed");
+            history::record(Observation::ConnectionFailed);
         }
     }
 }

@@ -65,7 +65,7 @@ impl DiskPace {
 pub struct AggregatorTasks(Arc<watch::Sender<bool>>);
 
 /// The names that the product gives these tasks. An aggregator stalls if neither runs.
-const NAMES: [&str; 2] = ["aggregator waker", "checkpoint proposal"];
+const NAMES: [&str; 2] = [cluster::history::WAKER_TASK, cluster::history::CHECKPOINT_TASK];
 
 impl AggregatorTasks {
     /// Makes tasks that start from now on hang, or lets all go on.

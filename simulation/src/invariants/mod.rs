@@ -31,7 +31,7 @@ pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
 pub use serves_again::serves_again;
 pub use violation::Violation;
-pub use watch::Watch;
+pub use watch::{DataFault, Watch};
 pub use writes_go_on::writes_go_on;
 
 /// Every invariant, by name, and where it comes from.

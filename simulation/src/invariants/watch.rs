@@ -1,4 +1,4 @@
-//! Checks at each step of the replicated log, fed with the product's log messages.
+//! Checks at each step of the replicated log, fed with the nodes' observations.
 
 use super::leader_complete::LeaderComplete;
 use super::led_once::LedOnce;
@@ -6,8 +6,18 @@ use super::log_matching::{LogMatching, Position};
 use super::monotone::ConsumedMonotone;
 use super::purged_behind_durable::PurgedBehindDurable;
 use super::violation::Violation;
-use crate::message::Message;
+use cluster::history::Observation;
+use cluster::{GroupId, Offset, Term};
 use std::collections::BTreeMap;
+
+/// Why a node cannot run with the data that it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataFault {
+    /// Its log is damaged.
+    DamagedLog,
+    /// Its files are an older copy, or another process runs with the same id.
+    OldCopy,
+}
 
 /// What is known of all groups, and the first violation.
 #[derive(Debug, Default)]
@@ -20,6 +30,8 @@ pub struct Watch {
     consumed_monotone: ConsumedMonotone,
     purged_behind_durable: PurgedBehindDurable,
     violation: Option<Violation>,
+    /// What the latest process of each node has found wrong with its data.
+    data_faults: BTreeMap<String, DataFault>,
     /// The node that last led each group.
     last_leaders: BTreeMap<u64, String>,
     /// How often another node than before began to lead a partition.
@@ -31,6 +43,7 @@ impl Watch {
     pub fn node_started(&mut self, machine: &str, incarnation: u64) {
         self.incarnations.insert(machine.to_owned(), incarnation);
         self.log_matching.node_started(machine);
+        self.data_faults.remove(machine);
     }
 
     /// A node's process has ended.
@@ -43,7 +56,7 @@ impl Watch {
         self.consumed_monotone.bit_flipped(machine);
     }
 
-    /// The leader of a group, according to the messages of leaders themselves.
+    /// The leader of a group, according to the observations of leaders themselves.
     pub fn leader(&self, group: u64) -> Option<&str> {
         self.leaders.get(&group).map(String::as_str)
     }
@@ -63,57 +76,69 @@ impl Watch {
         self.violation.get_or_insert(Violation::new("stays-up", format!("{machine} panics: {what}")));
     }
 
-    /// A node has logged a message.
-    pub fn on_message(&mut self, message: &Message) {
-        if let Err(violation) = self.check(message) {
+    /// Returns what the latest process of a node has found wrong with its data.
+    pub fn data_fault(&self, machine: &str) -> Option<DataFault> {
+        self.data_faults.get(machine).copied()
+    }
+
+    /// Checks an observation of a node.
+    pub fn on_observation(&mut self, machine: &str, observation: Observation<'_>) {
+        if let Err(violation) = self.check(machine, observation) {
             self.violation.get_or_insert(violation);
         }
     }
 
-    fn check(&mut self, message: &Message) -> Result<(), Violation> {
-        let machine = message.machine.as_str();
-        let number = |name| message.number(name).unwrap_or(u64::MAX);
-        match message.text.as_str() {
-            "applied" => {
-                let at = Position { term: number("term"), leader: number("leader"), offset: number("offset") };
+    fn check(&mut self, machine: &str, observation: Observation<'_>) -> Result<(), Violation> {
+        match observation {
+            Observation::EntryApplied { group, position, checksum } => {
+                let at = Position { term: position.term.0, leader: position.leader.0, offset: position.offset.0 };
                 // Leader completeness goes first: its report says more of the cause.
-                self.leader_complete.applied(number("group"), at)?;
-                self.log_matching.applied(machine, number("group"), at, number("hash"))
+                self.leader_complete.applied(group.0.into(), at)?;
+                self.log_matching.applied(machine, group.0.into(), at, checksum.into())?;
             }
-            "leads" => {
-                let before = self.last_leaders.insert(number("group"), machine.to_owned());
-                let is_partition = number("group") > 0;
-                self.takeovers += u64::from(is_partition && before.is_some_and(|before| before != machine));
-                self.leaders.insert(number("group"), machine.to_owned());
-                let incarnation = self.incarnations.get(machine).copied().unwrap_or(0);
-                self.led_once.leads(number("group"), number("term"), machine, incarnation)
+            Observation::LeadershipGained { group, term } => self.leadership_gained(machine, group, term)?,
+            Observation::LeadershipLost { group } if self.leader(group.0.into()) == Some(machine) => {
+                self.leaders.remove(&group.0.into());
             }
-            "leads no more" => {
-                if self.leader(number("group")) == Some(machine) {
-                    self.leaders.remove(&number("group"));
-                }
-                Ok(())
+            Observation::CheckpointApplied { partition, offset, through } => {
+                self.consumed_monotone.consumed(machine, partition.0.into(), through.0, offset.0)?;
             }
-            "checkpoint applied" => {
-                self.consumed_monotone.consumed(machine, number("partition"), number("through"), number("offset"))
+            Observation::StoreFlushed { partition, durable: Some(durable) } => {
+                self.purged_behind_durable.durable(machine, partition.0.into(), durable.0);
+                self.consumed_monotone.durable(machine, partition.0.into(), durable.0);
             }
-            "rollups written out" => {
-                self.purged_behind_durable.durable(machine, number("partition"), number("offset"));
-                self.consumed_monotone.durable(machine, number("partition"), number("offset"));
-                Ok(())
+            Observation::StoreOpened { partition, durable } => self.reopened(machine, partition.into(), durable)?,
+            Observation::SnapshotInstalled { group, durable } => self.reopened(machine, group, durable)?,
+            Observation::LogPurged { group, through } => {
+                self.purged_behind_durable.purged(machine, group.0.into(), through.0)?;
             }
-            "a partition's store is open" | "snapshot installed" => {
-                let (partition, offset) = (number("partition"), message.number("offset"));
-                self.log_matching.reopened(machine, partition + 1, offset);
-                self.purged_behind_durable.reopened(machine, partition, offset);
-                self.consumed_monotone.reopened(machine, partition, offset)
+            Observation::LogDamaged => {
+                self.data_faults.insert(machine.to_owned(), DataFault::DamagedLog);
             }
-            "metadata installed" => {
-                self.log_matching.reopened(machine, 0, message.number("offset"));
-                Ok(())
+            Observation::IncarnationRejected => {
+                self.data_faults.insert(machine.to_owned(), DataFault::OldCopy);
             }
-            "log purged" => self.purged_behind_durable.purged(machine, number("group"), number("offset")),
-            _ => Ok(()),
+            _ => {}
         }
+        Ok(())
+    }
+
+    fn leadership_gained(&mut self, machine: &str, group: GroupId, term: Term) -> Result<(), Violation> {
+        let is_partition = group.partition().is_some();
+        let group = u64::from(group.0);
+        let before = self.last_leaders.insert(group, machine.to_owned());
+        self.takeovers += u64::from(is_partition && before.is_some_and(|before| before != machine));
+        self.leaders.insert(group, machine.to_owned());
+        let incarnation = self.incarnations.get(machine).copied().unwrap_or(0);
+        self.led_once.leads(group, term.0, machine, incarnation)
+    }
+
+    /// Notes that a replica continues from a state that is durable up to and including `durable`.
+    fn reopened(&mut self, machine: &str, group: GroupId, durable: Option<Offset>) -> Result<(), Violation> {
+        let durable = durable.map(|offset| offset.0);
+        self.log_matching.reopened(machine, group.0.into(), durable);
+        let Some(partition) = group.partition() else { return Ok(()) };
+        self.purged_behind_durable.reopened(machine, partition.0.into(), durable);
+        self.consumed_monotone.reopened(machine, partition.0.into(), durable)
     }
 }

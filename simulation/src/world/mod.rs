@@ -6,13 +6,13 @@ mod node;
 mod strike;
 
 use crate::environment::SimulatedDisk;
-use crate::invariants::{Violation, Watch};
+use crate::invariants::{DataFault, Violation, Watch};
 use crate::kernel::{Ended, Quality, SharedNetwork, time};
 use crate::node_start::StartNode;
 use crate::oracle::hour_of;
 use crate::schedule::Plan;
 use crate::workload::{self, Order, Shared};
-use crate::{coverage, observe, timeline, trace};
+use crate::{coverage, logging, observe, timeline, trace};
 use certificates::Issuer;
 use follow_up::FollowUp;
 use node::{Node, RESTART_MS};
@@ -86,7 +86,8 @@ impl World {
 
     /// Runs the plan, ends all faults, and waits for the last checks. Returns the simulated time that it took.
     pub fn run(&mut self) -> Result<Duration, Violation> {
-        let _listening = observe::listen(self.watch.clone());
+        let _logging = logging::subscribe();
+        let _observing = observe::start(self.watch.clone());
         let end = Duration::from_millis(self.plan.load_ms) + OVERTIME;
         loop {
             self.do_what_is_due();
@@ -206,11 +207,12 @@ impl World {
         if self.shared.leaving.borrow().contains(&number) {
             return self.restart_removed(number);
         }
-        if self.damaged_logs.contains(&number) && ended.as_ref().is_err_and(|error| is_damaged_log(error)) {
+        let data_fault = watch.borrow().data_fault(&name).filter(|_| ended.is_err());
+        if self.damaged_logs.contains(&number) && data_fault == Some(DataFault::DamagedLog) {
             coverage::reached("damaged_log_refused");
             return self.lose(number);
         }
-        if self.copies.contains_key(&number) && ended.as_ref().is_err_and(|error| is_old_copy(error)) {
+        if self.copies.contains_key(&number) && data_fault == Some(DataFault::OldCopy) {
             coverage::reached("old_copy_refused");
             return self.lose(number);
         }
@@ -261,14 +263,4 @@ impl World {
         self.follow_ups.insert((self.now_ms() + after_ms, self.next_follow_up), next);
         self.next_follow_up += 1;
     }
-}
-
-/// Whether a node ended because the others did not take it for the node that it was.
-fn is_old_copy(error: &str) -> bool {
-    error.contains("does not talk to this process")
-}
-
-/// Whether a node ended because it found its log damaged.
-fn is_damaged_log(error: &str) -> bool {
-    error.contains("is damaged at byte")
 }
