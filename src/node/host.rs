@@ -48,7 +48,7 @@ impl ProductHost {
 
     /// Returns the node's store. The first call opens it with the cluster's settings.
     pub async fn store(&self, settings: &ClusterSettings) -> io::Result<Store> {
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let settings = &super::planted::sketches(*settings);
         let open = || {
             Store::open(
@@ -89,7 +89,7 @@ impl Host for ProductHost {
     async fn open(&self, partition: PartitionId, settings: Bytes) -> io::Result<Arc<dyn StateMachine>> {
         let store = self.store(&ClusterSettings::decode(&settings)?).await?;
         let machine: Arc<dyn StateMachine> = Arc::new(store.open_partition(partition).await?);
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let machine = super::planted::machine(machine, self.environment.clock.now_ms());
         Ok(machine)
     }

@@ -17,7 +17,7 @@ mod host;
 mod housekeeping;
 mod outcomes;
 mod partition;
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod reads;
 mod settings;
@@ -95,7 +95,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
     ready: impl FnOnce(&Ready),
 ) -> Result<(), Error> {
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     let environment = planted::environment(environment);
     tokio::pin!(shutdown);
     let started = tokio::select! {
@@ -172,7 +172,7 @@ impl Node {
         // Reads: other nodes ask this one through the host, clients through `query`.
         let stored: Arc<dyn query::StoredReads> =
             Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone() });
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let stored = planted::stored(stored);
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let lateness = Duration::from_millis(settings.lateness_ms);
@@ -267,7 +267,7 @@ async fn start_aggregation(
     settings: ClusterSettings,
     metrics: &Metrics,
 ) -> Result<Aggregation, Error> {
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     let settings = planted::sketches(settings);
     let lateness = Duration::from_millis(settings.lateness_ms);
     let bounds = aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
@@ -277,7 +277,7 @@ async fn start_aggregation(
         let (replica, state) = (found.replica(id)?, stored.find(id)?);
         let partition: Arc<dyn aggregate::Partition> =
             Arc::new(LedPartition { replica, state, settings: current.clone() });
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let partition = planted::partition(partition);
         Some(partition)
     });
@@ -297,7 +297,7 @@ fn start_erasing(
     let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
     let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), settings };
     erasing.start(environment, config.write_out_interval);
-    #[cfg(debug_assertions)]
+    #[cfg(feature = "planted-bugs")]
     let commands = planted::eraser(commands);
     commands
 }
@@ -334,22 +334,22 @@ fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> clus
     }
 }
 
-#[cfg(not(debug_assertions))]
+#[cfg(not(feature = "planted-bugs"))]
 fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn ingest::Append> {
     Arc::new(append)
 }
 
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn append(append: ClusterAppend, environment: &Environment) -> Arc<dyn ingest::Append> {
     planted::append(append, environment.tasks.clone())
 }
 
-#[cfg(not(debug_assertions))]
+#[cfg(not(feature = "planted-bugs"))]
 fn partitions(cluster: &Cluster) -> Arc<dyn query::Partitions> {
     Arc::new(ClusterPartitions(cluster.clone()))
 }
 
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 fn partitions(cluster: &Cluster) -> Arc<dyn query::Partitions> {
     planted::leaders(ClusterPartitions(cluster.clone()))
 }

@@ -33,7 +33,7 @@ mod heartbeats;
 mod incoming;
 mod log_store;
 mod network;
-#[cfg(debug_assertions)]
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod restored;
 mod runtime;

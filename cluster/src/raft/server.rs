@@ -178,7 +178,7 @@ impl Server {
     /// Answers a leader whether this node still follows it.
     fn confirm(&self, vote: &Bytes, reply: Reply) -> io::Result<()> {
         let is_followed = follows(&self.group_log, vote);
-        #[cfg(debug_assertions)]
+        #[cfg(feature = "planted-bugs")]
         let is_followed = super::planted::is_followed(is_followed);
         envelope::answer(reply, &is_followed);
         Ok(())

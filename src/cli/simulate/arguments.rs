@@ -74,9 +74,10 @@ impl Arguments {
         let nodes = self.nodes.map(|nodes| format!(" --nodes {nodes}")).unwrap_or_default();
         // Two runs at the same time would mix their lines.
         let how = if self.check_determinism { "--check-determinism" } else { "--verbose" };
-        let planted = std::env::var("HOURMARK_PLANT").ok().filter(|_| cfg!(debug_assertions));
-        // Only builds with debug assertions have planted bugs.
-        let program = planted.map_or("hourmark".to_owned(), |bug| format!("HOURMARK_PLANT={bug} cargo run --"));
+        let program = match std::env::var("HOURMARK_PLANT") {
+            Ok(bug) => format!("HOURMARK_PLANT={bug} cargo run --features planted-bugs --"),
+            Err(_) => "hourmark".to_owned(),
+        };
         match &self.schedule {
             Some(path) => format!("{program} simulate --schedule {}{nodes} {how}", quoted(&path.display().to_string())),
             None => format!("{program} simulate --scenario {} --seed {}{nodes} {how}", plan.scenario, plan.seed),

@@ -28,9 +28,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
     if arguments.list {
         return list(arguments.output.format());
     }
-    if std::env::var_os("HOURMARK_PLANT").is_some() && !cfg!(debug_assertions) {
-        let what =
-            "HOURMARK_PLANT is set, and a release has no planted bugs: run `cargo run -- simulate` with the same flags";
+    if !cfg!(feature = "planted-bugs") && std::env::var_os("HOURMARK_PLANT").is_some() {
+        let what = "HOURMARK_PLANT is set, but this build has no planted bugs: in a checkout, run \
+                    `cargo run --features planted-bugs -- simulate` with the same flags";
         return Err(Failure::new(Exit::Usage, what));
     }
     if arguments.runs > 1 && arguments.seed.is_range() {

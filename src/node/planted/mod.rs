@@ -1,4 +1,4 @@
-//! Bugs that are planted on purpose, to prove that the simulator finds them. Only builds with debug assertions have them.
+//! Bugs that are planted on purpose, to prove that the simulator finds them. They need the cargo feature `planted-bugs`.
 //!
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
 //! ask [`has`] where they are, as does `no-read-barrier` in `src/node/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
