@@ -50,6 +50,7 @@ mod world;
 
 pub use html::page;
 pub use invariants::INVARIANTS;
+pub use kernel::time::ticks;
 pub use node_start::{CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode};
 pub use report::Report;
 pub use shrink::Shrinking;

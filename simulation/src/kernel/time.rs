@@ -1,7 +1,10 @@
 //! Simulated time, and which machine is running. One thread runs everything.
 
 use std::cell::{Cell, RefCell};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+static TICKS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static BETWEEN_TICKS: Cell<Duration> = const { Cell::new(Duration::ZERO) };
@@ -14,6 +17,11 @@ thread_local! {
 pub fn now() -> Duration {
     let host = if IS_TICKING.get() { turmoil::sim_elapsed() } else { None };
     host.unwrap_or(BETWEEN_TICKS.get())
+}
+
+/// Returns how many ticks this process has simulated. Any thread may call this to see whether a run makes progress.
+pub fn ticks() -> u64 {
+    TICKS.load(Ordering::Relaxed)
 }
 
 /// The machine that is running; empty outside of all machines.
@@ -50,4 +58,5 @@ pub(super) fn begin_tick() {
 pub(super) fn end_tick(at: Duration) {
     IS_TICKING.set(false);
     BETWEEN_TICKS.set(at);
+    TICKS.fetch_add(1, Ordering::Relaxed);
 }

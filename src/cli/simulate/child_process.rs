@@ -6,11 +6,7 @@ use simulation::Report;
 use simulation::schedule::{Plan, file};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 use tokio::process::Command;
-
-/// Limit for a run in real time: simulated time can stop, and then the run has failed, too.
-const RUN_WITHIN: Duration = Duration::from_secs(900);
 
 /// A directory for the files of a campaign, removed at the end.
 pub struct Workspace(PathBuf);
@@ -57,14 +53,9 @@ pub async fn run(
         command.arg("--verbose").stderr(Stdio::inherit());
     }
     command.stdin(Stdio::null()).kill_on_drop(true);
-    let report = match tokio::time::timeout(RUN_WITHIN, command.output()).await {
-        Ok(ran) => {
-            let ran = ran.map_err(failed)?;
-            serde_json::from_slice(&ran.stdout)
-                .unwrap_or_else(|_| lost(plan, &format!("the run ended: {}: {}", ran.status, tail(&ran.stderr))))
-        }
-        Err(_) => lost(plan, "the run stands still"),
-    };
+    let ran = command.output().await.map_err(failed)?;
+    let report = serde_json::from_slice(&ran.stdout)
+        .unwrap_or_else(|_| lost(plan, &format!("the run ended: {}: {}", ran.status, tail(&ran.stderr))));
     // If this fails, the file is removed with its directory.
     let _ = std::fs::remove_file(&schedule);
     Ok(report)

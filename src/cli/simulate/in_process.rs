@@ -2,6 +2,7 @@
 
 use super::arguments::Arguments;
 use super::node;
+use super::watchdog::Watchdog;
 use crate::cli::failure::{Exit, Failure, Outcome};
 use crate::cli::output::{self, Format};
 use crate::cli::process::tell;
@@ -18,7 +19,10 @@ pub fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
     }
     let sink = arguments.trace.as_deref().map(create).transpose()?;
     let watching = Recording { is_verbose: arguments.verbose, keeps_timeline: arguments.html.is_some(), sink };
+    // A verbose run may wait for a pager that reads its output.
+    let watchdog = (!arguments.verbose).then(Watchdog::start).transpose()?;
     let (report, marks) = simulation::run(plan, &(Rc::new(node::start) as simulation::StartNode), watching);
+    drop(watchdog);
     if let Some(path) = &arguments.html {
         write(path, &simulation::page(plan, &report, &marks))?;
     }

@@ -11,6 +11,7 @@ mod in_process;
 mod node;
 mod seeds;
 mod shrink;
+mod watchdog;
 
 pub use arguments::Arguments;
 
