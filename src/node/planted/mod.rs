@@ -2,7 +2,7 @@
 //!
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
 //! ask [`has`] where they are, as does `no-read-barrier` in `src/node/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
-//! `docs/simulation.md` lists which invariant finds which bug, and `tests/planted_bugs.rs` proves it.
+//! `docs/simulation.md` lists which invariant finds which bug, and `tests/sim/planted_bugs.rs` proves it.
 
 mod append;
 mod disk;

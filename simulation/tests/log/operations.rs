@@ -1,9 +1,6 @@
 //! Tests of the log on a simulated disk: order, group commit, limits, a full disk, and failing writes.
 
-#![allow(clippy::unwrap_used, reason = "a test that panics fails")]
-
-mod support;
-
+use crate::support::{Models, SEGMENT_BYTES, config, content, environment, open, position};
 use bytes::Bytes;
 use cluster::GroupId;
 use cluster::Offset;
@@ -15,7 +12,6 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use support::{Models, SEGMENT_BYTES, config, content, environment, open, position};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep};
 

@@ -1,15 +1,11 @@
 //! Inverts every single bit of a synced log: each must be noticed or have no effect.
 
-#![allow(clippy::unwrap_used, reason = "a test that panics fails")]
-
-mod support;
-
+use crate::support::{Models, content, open, position};
 use bytes::Bytes;
 use cluster::log::{Error, Record};
 use cluster::{GroupId, Offset};
 use simulation::environment::{SimulatedDisk, Tear};
 use std::path::{Path, PathBuf};
-use support::{Models, content, open, position};
 
 /// Seeds of a disk without direct writes, and of one with them.
 const SEEDS: [u64; 2] = [1, 2];

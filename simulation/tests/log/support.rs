@@ -1,5 +1,4 @@
 //! What the tests of the log on a simulated disk share: an environment, a model of the log, and how to compare the two.
-#![allow(dead_code, reason = "each test uses a part of it")]
 
 use cluster::environment::{Entropy, Environment, SystemClock, TaskRunner, Tasks, TcpNetwork, WallClock};
 use cluster::log::{Error, GroupState, Log, LogConfig, Record};

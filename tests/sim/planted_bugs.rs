@@ -1,17 +1,21 @@
 //! Checks that the simulator finds planted bugs, and nothing without one. `docs/simulation.md` has the table of them.
+//!
+//! `planted_seeds.json` stores a seed that finds each bug, so a bug normally costs one run. A change to the product or the
+//! simulator can move a finding to another seed. The test then searches for a new seed, and stores it if `UPDATE` is set.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot run the binary fails")]
-
+use crate::for_each_in_parallel;
+use std::collections::BTreeMap;
+use std::io::Write;
 use std::process::Command;
 use std::sync::Mutex;
-use std::thread;
 
-/// A bug must be found within so many seeds. Most are found by the first few; the rest allows for changes of the product or
-/// the simulator, which move a finding to another seed.
-const SEEDS: u64 = 200;
+const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/planted_seeds.json");
 
-/// Seeds that find a rare bug, and are tried first to save minutes.
-const LIKELY_SEEDS: &[(&str, u64)] = &[("confirms-anyone", 19), ("answers-again", 66)];
+/// A search must find the bug within this many seeds. The first few seeds find most bugs.
+const SEEDS_MAX: u64 = 200;
+
+/// Before a seed is stored, this many following seeds are tried in case one of them finds the bug with less work.
+const ALTERNATIVES: u64 = 4;
 
 /// A bug, the scenario in which it shows soonest, and the invariant that must find it.
 const BUGS: &[(&str, &str, &str)] = &[
@@ -55,30 +59,52 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("falls-back-for-ever", "bad-certificates", "kept-out"),
 ];
 
-/// The invariant that a run violates, if any.
-fn broken(scenario: &str, seed: u64, bug: &str) -> Option<String> {
+/// Runs one seed with a planted bug and returns the report.
+fn run(scenario: &str, seed: u64, bug: &str) -> serde_json::Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
     command.args(["simulate", "--scenario", scenario, "--seed", &seed.to_string(), "-o", "json"]);
     let ran = command.env("HOURMARK_PLANT", bug).output().unwrap();
-    let report: serde_json::Value = serde_json::from_slice(&ran.stdout).unwrap();
-    report["violated"].as_str().map(str::to_owned)
+    let stderr = String::from_utf8_lossy(&ran.stderr);
+    serde_json::from_slice(&ran.stdout).unwrap_or_else(|_| panic!("{bug}: no report from {scenario} {seed}: {stderr}"))
+}
+
+/// A run that finds a bug.
+struct Finding {
+    seed: u64,
+    /// The length of the trace: a measure of the run's cost that is the same on every machine.
+    records: u64,
 }
 
 #[test]
 fn every_planted_bug_is_found_by_an_invariant() {
-    // A simulated cluster keeps one core busy.
-    let cores = thread::available_parallelism().unwrap().get();
-    let bugs = Mutex::new(BUGS.iter());
-    let next = || bugs.lock().unwrap().next();
-    let hunt = || {
-        while let Some((bug, scenario, invariant)) = next() {
-            let likely = LIKELY_SEEDS.iter().filter(|(rare, _)| rare == bug).map(|(_, seed)| *seed);
-            let found = likely.chain(1..=SEEDS).find(|seed| broken(scenario, *seed, bug).as_deref() == Some(invariant));
-            let Some(seed) = found else { panic!("{bug}: {SEEDS} seeds of {scenario} do not break {invariant}") };
-            println!("{bug}: {invariant} of {scenario}, seed {seed}");
-        }
-    };
-    thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(hunt))));
+    let is_updating = std::env::var_os("UPDATE").is_some();
+    let stored: BTreeMap<String, u64> = serde_json::from_slice(&std::fs::read(SEEDS_FILE).unwrap()).unwrap();
+    let seeds = Mutex::new(BTreeMap::new());
+    for_each_in_parallel(BUGS, |&(bug, scenario, invariant)| {
+        let try_seed = |seed| {
+            let report = run(scenario, seed, bug);
+            (report["violated"] == invariant).then(|| Finding { seed, records: report["records"].as_u64().unwrap() })
+        };
+        let search = || {
+            let first = (1..=SEEDS_MAX).find_map(try_seed);
+            let first =
+                first.unwrap_or_else(|| panic!("{bug}: {SEEDS_MAX} seeds of {scenario} do not violate {invariant}"));
+            if is_updating {
+                let alternatives = (first.seed + 1..=first.seed + ALTERNATIVES).filter_map(try_seed);
+                return alternatives.chain([first]).min_by_key(|finding| finding.records).unwrap();
+            }
+            let advice = "to store it, run `UPDATE=1 cargo test --workspace --test sim planted`";
+            // The test harness would hide `eprintln!`, because the test passes.
+            writeln!(std::io::stderr(), "{bug}: now found by seed {} of {scenario}; {advice}", first.seed).unwrap();
+            first
+        };
+        let finding = stored.get(bug).copied().and_then(try_seed).unwrap_or_else(search);
+        seeds.lock().unwrap().insert(bug, finding.seed);
+    });
+    if is_updating {
+        let text = serde_json::to_string_pretty(&seeds.into_inner().unwrap()).unwrap();
+        std::fs::write(SEEDS_FILE, text + "\n").unwrap();
+    }
 }
 
 #[test]
@@ -94,7 +120,9 @@ fn every_invariant_finds_a_bug() {
 
 #[test]
 fn without_a_bug_everything_holds() {
-    for seed in 1..=3 {
-        assert_eq!(broken("split-and-crash", seed, "none"), None);
+    // The test of determinism runs seed 3.
+    for seed in 1..=2 {
+        let report = run("split-and-crash", seed, "none");
+        assert!(report["violated"].is_null(), "{report}");
     }
 }

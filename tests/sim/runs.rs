@@ -1,11 +1,8 @@
 //! Tests of `hourmark simulate`: fixed bugs stay fixed, a seed always gives the same run, and the flags work.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot run the binary fails")]
-
+use crate::for_each_in_parallel;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::sync::Mutex;
-use std::thread;
 
 fn simulate(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
@@ -18,20 +15,14 @@ fn text(bytes: &[u8]) -> String {
 
 /// Every file in `simulation/regressions` is a plan that failed before a bug was fixed.
 #[test]
-fn what_was_found_once_stays_mended() {
+fn fixed_bugs_stay_fixed() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/regressions");
     let paths: Vec<_> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(paths.len() >= 10, "{} regressions are left", paths.len());
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    let paths = Mutex::new(paths.iter());
-    let next = || paths.lock().unwrap().next();
-    let replay = || {
-        while let Some(path) = next() {
-            let ran = simulate(&["--schedule", path.to_str().unwrap()]);
-            assert!(ran.status.success(), "{}: {}{}", path.display(), text(&ran.stdout), text(&ran.stderr));
-        }
-    };
-    thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(replay))));
+    for_each_in_parallel(&paths, |path| {
+        let ran = simulate(&["--schedule", path.to_str().unwrap()]);
+        assert!(ran.status.success(), "{}: {}{}", path.display(), text(&ran.stdout), text(&ran.stderr));
+    });
 }
 
 #[test]

@@ -5,10 +5,7 @@
 //! for some `n` between the number of acknowledged calls and the number of calls made. On some of these disks, opening the
 //! log is interrupted by another power cut, or the log is used further and then crashes again.
 
-#![allow(clippy::unwrap_used, reason = "a test that panics fails")]
-
-mod support;
-
+use crate::support::{Change, Model, Models, config, content, environment, position, turns};
 use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::log::{Error, Log, LogConfig, Record};
@@ -20,7 +17,6 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use support::{Change, Model, Models, config, content, environment, position, turns};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
