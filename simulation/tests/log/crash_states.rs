@@ -259,6 +259,14 @@ impl Bounds {
     }
 }
 
+/// Returns whether a crash after `operation` proves nothing new, because a neighbouring position in the recording has the same
+/// disk and tighter bounds. A note does not change the disk: a call only widens the bounds, and an acknowledgement only narrows them.
+fn is_redundant(operation: &Operation, next: Option<&Operation>) -> bool {
+    let is_call = matches!(operation, Operation::Note(note) if *note > CALLED);
+    let precedes_acknowledgement = matches!(next, Some(Operation::Note(note)) if *note <= CALLED);
+    is_call || precedes_acknowledgement
+}
+
 /// Ways to tear what is not synced; the less there is, the more of them.
 fn tears(disk: &SimulatedDisk, seed: u64) -> Vec<Tear> {
     let (count, bytes) = (disk.unsynced_count(), disk.unsynced_bytes());
@@ -363,6 +371,9 @@ async fn go_on(crashed: &SimulatedDisk, at: usize, life: Life, seed: u64, first:
     for (number, operation) in trace.iter().enumerate() {
         disk.apply(operation);
         bounds.note(operation);
+        if is_redundant(operation, trace.get(number + 1)) {
+            continue;
+        }
         for garbage in [false, true] {
             let tear = Tear::Shred { seed: number as u64, grain: 8, garbage };
             let torn = disk.fork().crash_with(tear);
@@ -424,6 +435,9 @@ async fn enumerate(seed: u64, steps: usize) -> (usize, usize) {
     for (number, operation) in trace.iter().enumerate() {
         disk.apply(operation);
         bounds.note(operation);
+        if is_redundant(operation, trace.get(number + 1)) {
+            continue;
+        }
         outlast(&disk, bounds, &history, &format!("seed {seed}, after operation {number}")).await;
         for tear in tears(&disk, number as u64) {
             let what = format!("seed {seed}, after operation {number} ({tear:?})");
