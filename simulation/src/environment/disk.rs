@@ -177,7 +177,7 @@ impl SimulatedDisk {
     }
 
     /// Ends all faults.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         let mut machine = self.machine();
         machine.wrongs.clear();
         machine.capacity_bytes = None;

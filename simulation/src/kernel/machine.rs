@@ -179,12 +179,12 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_open_when_every_cut_is_mended() {
+    fn a_link_is_open_when_every_cut_is_healed() {
         let (network, _ear, _mouth, seen) = pair();
         run(&network, 200);
         network.cut("ear", "mouth");
         network.cut("ear", "mouth");
-        network.mend("ear", "mouth");
+        network.heal("ear", "mouth");
         let before = seen.borrow().len();
         run(&network, 1000);
         assert!(seen.borrow().len() > before, "the other direction is open: {seen:?}");

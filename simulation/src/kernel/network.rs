@@ -137,14 +137,14 @@ impl SharedNetwork {
         }
     }
 
-    /// Cuts the link from one host to another. Each call needs a [`SharedNetwork::mend`].
+    /// Cuts the link from one host to another. Each call needs a [`SharedNetwork::heal`].
     pub fn cut(&self, from: &str, to: &str) {
         *self.0.links.borrow_mut().cuts.entry((from.to_owned(), to.to_owned())).or_default() += 1;
         self.update_link(from, to);
     }
 
     /// Takes back one [`SharedNetwork::cut`]. Panics if there is none left: a fault would then end the cut of another.
-    pub fn mend(&self, from: &str, to: &str) {
+    pub fn heal(&self, from: &str, to: &str) {
         let mut links = self.0.links.borrow_mut();
         let cuts = links.cuts.get_mut(&(from.to_owned(), to.to_owned())).filter(|cuts| **cuts > 0);
         *cuts.unwrap_or_else(|| panic!("the link from {from} to {to} is not cut")) -= 1;

@@ -3,7 +3,7 @@
 //! A plan is drawn from a seed ([`swarm`]), made by a scenario, or read from a file ([`mod@file`]). Each fault also says
 //! when it ends, so that any of them can be left out: that is how [`crate::Shrinking`] makes a failing plan smaller.
 //!
-//! To add a fault: add a variant to [`Fault`] and to `Fault::reach`; apply it in `world/strike.rs`; if it lasts, end it in
+//! To add a fault: add a variant to [`Fault`] and to `Fault::reach`; apply it in `world/faults.rs`; if it lasts, end it in
 //! `world/follow_up.rs`; add a `Kind` to [`swarm`] if random plans are to have it. A new thing that can go wrong with a node's
 //! disk, clock or tasks is implemented in `environment`, one of the network in `kernel`.
 

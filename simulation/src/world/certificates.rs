@@ -47,7 +47,7 @@ impl World {
         self.shared.shut_out.borrow_mut().remove(&node_name(node));
     }
 
-    /// Restarts a node with files that the others must refuse, and mends them after `ms`.
+    /// Restarts a node with files that the others must refuse, and repairs them after `ms`.
     pub(super) fn spoil_certificate(&mut self, node: u64, flaw: Flaw, ms: u64) {
         let start = self.issuer.valid.start;
         let files = match flaw {

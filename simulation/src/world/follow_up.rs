@@ -47,7 +47,7 @@ impl World {
             FollowUp::Flap { links, is_cut, every_ms, until_ms } => {
                 let is_over = self.now_ms() >= until_ms;
                 match (is_cut, is_over) {
-                    (true, _) => links.iter().for_each(|(from, to)| self.network.mend(from, to)),
+                    (true, _) => links.iter().for_each(|(from, to)| self.network.heal(from, to)),
                     (false, false) => links.iter().for_each(|(from, to)| self.network.cut(from, to)),
                     (false, true) => {}
                 }
@@ -88,7 +88,7 @@ impl World {
         timeline::mark("faults", "end", || format!("{next:?}"));
         match next {
             FollowUp::Reconnect(links) | FollowUp::Flap { links, is_cut: true, .. } => {
-                links.iter().for_each(|(from, to)| self.network.mend(from, to));
+                links.iter().for_each(|(from, to)| self.network.heal(from, to));
             }
             FollowUp::RestoreQuality(links) => {
                 links.iter().for_each(|(from, to)| self.network.set_quality(from, to, None))

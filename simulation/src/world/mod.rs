@@ -1,9 +1,9 @@
 //! The simulated world: runs nodes and clients tick by tick, applies the faults, and ends them all at the end of the load.
 
 mod certificates;
+mod faults;
 mod follow_up;
 mod node;
-mod strike;
 
 use crate::environment::SimulatedDisk;
 use crate::invariants::{DataFault, Violation, Watch};
@@ -141,7 +141,7 @@ impl World {
         while let Some(step) = self.plan.steps.get(self.next_step).filter(|step| step.at_ms <= age_ms) {
             let fault = step.fault.clone();
             self.next_step += 1;
-            self.strike(&fault);
+            self.inject(&fault);
         }
         if age_ms >= self.plan.load_ms && self.next_step >= self.plan.steps.len() && !self.shared.faults_are_over.get()
         {
@@ -159,7 +159,7 @@ impl World {
         self.make_links_reliable();
         let lost = self.shared.lost.borrow().clone();
         for number in 1..=self.shared.nodes.get() {
-            self.node(number).mend();
+            self.node(number).heal();
             if !self.node(number).machine.is_on() && !lost.contains(&number) {
                 self.start(number);
             }

@@ -167,9 +167,9 @@ impl Node {
     }
 
     /// Ends all faults of the node, but does not start it.
-    pub fn mend(&mut self) {
+    pub fn heal(&mut self) {
         self.resume();
-        self.hardware.disk.mend();
+        self.hardware.disk.heal();
         self.hardware.pace.set_extra_ms(0);
         self.hardware.aggregator_tasks.hang(false);
         self.set_clock(0);

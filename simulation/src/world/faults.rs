@@ -25,7 +25,7 @@ type Link = (String, String);
 
 impl World {
     /// Applies a fault.
-    pub(super) fn strike(&mut self, fault: &Fault) {
+    pub(super) fn inject(&mut self, fault: &Fault) {
         let node = fault.who().map_or(0, |who| self.resolve(who));
         trace::line(format_args!("fault: {fault:?}{}", if node == 0 { String::new() } else { format!(" at n{node}") }));
         timeline::mark("faults", "fault", || match node {
@@ -60,13 +60,13 @@ impl World {
             | Fault::Certify { .. }
             | Fault::RestartLoop { .. }
             | Fault::Pause { .. }
-            | Fault::SlowProcessor { .. } => self.strike_process(fault, node),
+            | Fault::SlowProcessor { .. } => self.inject_process(fault, node),
             Fault::FailReads { .. }
             | Fault::FailWrites { .. }
             | Fault::FailSync { .. }
             | Fault::FullDisk { .. }
             | Fault::HangDisk { .. }
-            | Fault::SlowDisk { .. } => self.strike_disk(fault, node),
+            | Fault::SlowDisk { .. } => self.inject_disk(fault, node),
             Fault::OldCopy { after_ms, down_ms, .. } | Fault::OldSnapshot { after_ms, down_ms, .. } => {
                 let copy = self.node(node).hardware.disk.fork();
                 self.copies.insert(node, copy);
@@ -98,7 +98,7 @@ impl World {
         }
     }
 
-    fn strike_process(&mut self, fault: &Fault, node: u64) {
+    fn inject_process(&mut self, fault: &Fault, node: u64) {
         match *fault {
             Fault::PowerCut { down_ms, .. } => self.cut_power(node, down_ms),
             Fault::PowerCutIn { operation, down_ms, .. } => self.cut_power_in(node, operation, down_ms),
@@ -126,7 +126,7 @@ impl World {
         }
     }
 
-    fn strike_disk(&mut self, fault: &Fault, node: u64) {
+    fn inject_disk(&mut self, fault: &Fault, node: u64) {
         match *fault {
             Fault::FailReads { count, .. } => self.fail_disk(node, DiskFault::Reads(count)),
             Fault::FailWrites { count, .. } => self.fail_disk(node, DiskFault::Writes(count)),
