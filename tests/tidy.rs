@@ -5,60 +5,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// A library, and the only places that may name it.
-const LIBRARIES: &[(&str, &[&str])] = &[
-    ("openraft", &["cluster/src/raft/", "src/telemetry.rs"]),
-    ("ractor", &["src/aggregate/"]),
-    ("sled::", &["src/rollup/"]),
-    ("sketches_ddsketch", &["src/domain/sketch.rs"]),
-    (
-        "axum",
-        &[
-            "src/http/",
-            "src/ingest/http",
-            "src/query/http",
-            "src/admin/http",
-            "src/access/http",
-            "src/dashboard/http",
-            "src/client",
-            "tests/",
-        ],
-    ),
-    ("clap::", &["src/cli/"]),
-    ("reqwest", &["src/client"]),
-    ("rustls", &["src/client/tls.rs", "cluster/src/tls/"]),
-    ("rcgen", &["cluster/src/tls/authority.rs"]),
-    (
-        "parquet::",
-        &["src/cli/send/parquet.rs", "src/cli/send/input.rs", "src/cli/export.rs", "src/query/http/export/columnar.rs"],
-    ),
-    ("quick_xml", &["src/ingest/readers/jmeter_xml.rs"]),
-    ("promql_parser", &["src/query/promql/", "src/query/http/prometheus/form.rs"]),
-    ("turmoil", &["simulation/"]),
-];
-
-/// Modules, and other modules that they must not name.
-const WALLS: &[(&str, &[&str])] = &[
-    ("src/domain/", &["format", "ingest", "aggregate", "rollup", "query", "http", "config", "node"]),
-    ("src/format/", &["ingest", "aggregate", "rollup", "query", "http", "config", "node"]),
-    ("src/ingest/", &["aggregate", "rollup", "query", "config", "node"]),
-    ("src/aggregate/", &["ingest", "query", "rollup", "http", "config", "node"]),
-    ("src/rollup/", &["ingest", "aggregate", "query", "http", "config", "node"]),
-    ("src/query/", &["ingest", "aggregate", "rollup", "config", "node"]),
-    ("src/access/", &["ingest", "aggregate", "rollup", "query", "admin", "config", "node"]),
-    ("src/admin/", &["ingest", "aggregate", "rollup", "query", "config", "node"]),
-];
-
 /// The modules of `cluster`, from the bottom up: each imports only from those before it.
 const CLUSTER_MODULES: &[&str] = &[
-    "planted",
-    "ids",
-    "history",
-    "environment",
-    "secret",
     "tls",
     "listener",
-    "state_machine",
     "log",
     "config",
     "error",
@@ -90,7 +40,7 @@ const LINES_MAX: usize = 600;
 fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
-    for folder in ["src", "cluster/src", "simulation/src"] {
+    for folder in ["src", "cluster/src", "cluster/base/src", "simulation/src"] {
         collect(&root.join(folder), &mut files);
     }
     let name = |path: &Path| path.strip_prefix(root).unwrap().display().to_string();
@@ -130,34 +80,6 @@ fn cluster_sources() -> impl Iterator<Item = (String, String)> {
     let files =
         sources().into_iter().filter_map(|(file, text)| Some((file.strip_prefix("cluster/src/")?.to_owned(), text)));
     files.filter(|(file, _)| file != "lib.rs")
-}
-
-#[test]
-fn each_library_is_named_in_its_module_only() {
-    for (file, text) in sources() {
-        for (library, modules) in LIBRARIES {
-            let is_allowed = modules.iter().any(|module| file.starts_with(module));
-            let named = code(&text).find(|line| line.contains(library));
-            assert!(is_allowed || named.is_none(), "{file} names {library}: {}", named.unwrap_or_default());
-        }
-    }
-}
-
-#[test]
-fn modules_do_not_look_over_their_walls() {
-    for (file, text) in sources() {
-        for (module, others) in WALLS.iter().filter(|(module, _)| file.starts_with(module)) {
-            for other in *others {
-                let named = code(&text).find(|line| line.contains(&format!("crate::{other}")));
-                let is_shared = *other == "http" && file.contains("/http");
-                assert!(
-                    is_shared || named.is_none(),
-                    "{file} of {module} names {other}: {}",
-                    named.unwrap_or_default()
-                );
-            }
-        }
-    }
 }
 
 #[test]

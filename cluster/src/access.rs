@@ -1,16 +1,14 @@
 //! The part of the interface that is about who may do what: keys, join tokens and the audit. All changes need [`PROTECTION_LEVEL`].
 
-use crate::config::PROTECTION_LEVEL;
-use crate::ids::{GroupId, NodeId};
 use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
 use crate::membership::protection::{AuditRecord, JoinToken};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::partition::AppendError;
-use crate::secret::SecretHash;
 use crate::transport::Roster as _;
 use bytes::Bytes;
+use cluster_base::{GroupId, NodeId, PROTECTION_LEVEL, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};

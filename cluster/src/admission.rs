@@ -1,15 +1,14 @@
 //! Lets a new node in, or says why not.
 
-use crate::config::{FIRST_LEVEL, PROTECTION_LEVEL};
+use crate::config::FIRST_LEVEL;
 use crate::envelope;
-use crate::ids::GroupId;
 use crate::membership::command::{Command, NodeAddress};
 use crate::membership::join::{Answer, Ask};
 use crate::membership::machine;
 use crate::membership::protection::{AuditRecord, invitation};
 use crate::node::Node;
-use crate::secret::SecretHash;
 use crate::tls::Certificate;
+use cluster_base::{GroupId, PROTECTION_LEVEL, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,11 +1,11 @@
 //! Tells the other nodes where this one is now, and learns where they are.
 
-use crate::ids::GroupId;
 use crate::membership::command::Command;
 use crate::membership::join::{self, Answer, Ask};
 use crate::membership::state::State;
 use crate::node::Node;
 use crate::steward;
+use cluster_base::GroupId;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

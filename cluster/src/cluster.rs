@@ -2,20 +2,19 @@
 
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
-use crate::environment::Environment;
 use crate::error::Error;
-use crate::history::{self, Observation};
-use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId, Term};
 use crate::log::Activity;
-use crate::membership::command::{Command, Outcome, Standing};
+use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Replica};
 use crate::router::{CallError, Target};
 use crate::start;
-use crate::state_machine::Host;
 use crate::status::Status;
 use bytes::Bytes;
+use cluster_base::environment::Environment;
+use cluster_base::history::{self, Observation};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, Offset, PartitionId, Standing, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +37,7 @@ impl Cluster {
     /// that of a member, asking until one lets it in. Returns when the node knows its cluster and has opened its replicas. A
     /// replica whose store is lost is still being rebuilt then, and groups may have no leader yet.
     ///
-    /// Takes the exclusive use of the data directory. The caller has to stop the node when [`crate::environment::Tasks::failed`]
+    /// Takes the exclusive use of the data directory. The caller has to stop the node when [`cluster_base::environment::Tasks::failed`]
     /// says so.
     pub fn start(
         environment: Environment,

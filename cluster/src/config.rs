@@ -1,9 +1,9 @@
 //! The settings of a node's cluster part, each with unit, default, limit and reason.
 
 use crate::log::LogConfig;
-use crate::secret::Secret;
 use crate::tls::Tls;
 use bytes::Bytes;
+use cluster_base::{PAYLOAD_BYTES_MAX, Secret};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -20,9 +20,6 @@ pub struct Build {
 
 /// The feature level of a build that says nothing of itself, and of a cluster until it is raised.
 pub const FIRST_LEVEL: u16 = 1;
-
-/// The feature level of keys, certificates of nodes, join tokens and the audit.
-pub const PROTECTION_LEVEL: u16 = 3;
 
 impl Default for Build {
     /// The only release that says nothing of itself.
@@ -106,9 +103,6 @@ pub struct Config {
     /// has run before.
     pub store_directory: Option<PathBuf>,
 }
-
-/// The largest payload of one append in bytes, whatever the configuration says.
-pub const PAYLOAD_BYTES_MAX: usize = 13 * 1024 * 1024;
 const _: () = assert!(PAYLOAD_BYTES_MAX == 13_631_488, "`Config::validate` says this number");
 
 /// The most partitions of a cluster.

@@ -3,16 +3,15 @@
 //! Until then a node with a certificate speaks TLS where it can, and an operator can go back. The metadata's leader tries each member's
 //! certificate itself, so that a wrong file cannot shut its node out, and writes down the names that it has seen.
 
-use crate::config::{Config, PROTECTION_LEVEL};
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, NodeId};
-use crate::membership::command::{Command, Standing};
+use crate::config::Config;
+use crate::membership::command::Command;
 use crate::membership::protection::{JoinToken, invitation};
 use crate::membership::state::State;
 use crate::node::Node;
-use crate::secret::SecretHash;
 use crate::steward;
 use crate::transport::try_certificates;
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, NodeId, PROTECTION_LEVEL, SecretHash, Standing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Why a node does not start.
 
-use crate::environment::is_exhausted;
-use crate::ids::{ClusterId, GroupId, NodeId, PartitionId};
 use crate::log;
+use cluster_base::environment::is_exhausted;
+use cluster_base::{ClusterId, GroupId, NodeId, PartitionId};
 use std::io;
 
 /// Why a node does not start.

@@ -1,17 +1,15 @@
 //! Opens and closes this node's replicas: open are those that the metadata group places here, and those that are still members of
 //! their group.
 
-use crate::environment::{Backoff, is_exhausted};
 use crate::error::Error;
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, LogPosition, NodeId, PartitionId};
-use crate::membership::command::Standing;
 use crate::node::{Node, Obstacle};
 use crate::partition::{self, FetchError, Replica};
-use crate::state_machine::StateMachine;
 use crate::status::{LedReport, Report};
 use crate::steward;
 use bytes::Bytes;
+use cluster_base::environment::{Backoff, is_exhausted};
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, LogPosition, NodeId, PartitionId, Standing, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -318,7 +316,7 @@ fn partitions_of_member(reports: &BTreeMap<NodeId, Report>, node: NodeId) -> BTr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Offset, Term};
+    use cluster_base::{Offset, Term};
 
     fn at(term: u64, offset: u64) -> Option<LogPosition> {
         Some(LogPosition { term: Term(term), leader: NodeId(1), offset: Offset(offset) })

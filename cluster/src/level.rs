@@ -3,11 +3,10 @@
 //! Each node reports the level of its build. When all members have reported a higher one than the cluster has, the metadata's leader
 //! raises it. It never goes down, and a node below it is not let in, or stops.
 
-use crate::encryption;
-use crate::ids::GroupId;
-use crate::membership::command::{Command, Standing};
+use crate::membership::command::Command;
 use crate::node::Node;
-use crate::steward;
+use crate::{encryption, steward};
+use cluster_base::{GroupId, Standing};
 use std::sync::Arc;
 
 /// Raises the level whenever this node leads the metadata group and all members are ready for it.

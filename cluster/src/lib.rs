@@ -39,12 +39,9 @@ mod cluster;
 mod config;
 mod encryption;
 mod envelope;
-pub mod environment;
 mod error;
 #[doc(hidden)]
-pub mod history;
 mod hosting;
-mod ids;
 mod level;
 pub mod listener;
 pub mod log;
@@ -52,16 +49,12 @@ mod membership;
 mod message;
 mod node;
 mod partition;
-#[doc(hidden)]
-pub mod planted;
 mod raft;
 mod rejoin;
 mod requests;
 mod router;
-mod secret;
 mod space;
 mod start;
-mod state_machine;
 mod status;
 mod steward;
 pub mod tls;
@@ -69,18 +62,12 @@ pub mod transport;
 
 pub use access::Access;
 pub use cluster::Cluster;
-pub use config::{Build, Config, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL, ip_of};
+pub use cluster_base::*;
+pub use config::{Build, Config, ip_of};
 pub use error::Error;
-pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
-pub use membership::command::Standing;
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;
-pub use partition::{AppendError, Appended, ReadError, ReaderPosition, Replica};
+pub use partition::{AppendError, Appended, ReadError, Replica};
 pub use raft::seed_consensus;
 pub use router::{CallError, Target};
-pub use secret::{Secret, SecretHash};
-pub use state_machine::{
-    Begun, Committed, DeferredWork, Durable, HISTORY, Host, KeySource, Pace, Payload, SNAPSHOT_CHUNK_BYTES_MAX,
-    Snapshot, SnapshotChunks, StateMachine,
-};
 pub use status::{NodeStatus, PartitionStatus, Status};

@@ -1,9 +1,7 @@
 //! A node: its open replicas, its settings, and what it knows of itself and of the others. All that a node does is built on this.
 
 use crate::config::{Build, Config};
-use crate::environment::{Environment, lock, read_lock, write_lock};
-use crate::ids::{ClusterId, GroupId, NodeId, Offset, PartitionId};
-use crate::membership::command::{NodeAddress, Standing};
+use crate::membership::command::NodeAddress;
 use crate::membership::enter::still_called;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::machine::Machine;
@@ -11,9 +9,10 @@ use crate::membership::state::State;
 use crate::membership::trust::Trust;
 use crate::partition::{Donors, Leaderships, Replica};
 use crate::raft::GroupContext;
-use crate::state_machine::Host;
 use crate::status::{LedReport, NodeStatus, PartitionStatus, Progress, Report, Reports, Status};
 use crate::transport::Transport;
+use cluster_base::environment::{Environment, lock, read_lock, write_lock};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, Offset, PartitionId, Standing};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};

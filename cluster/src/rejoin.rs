@@ -5,13 +5,12 @@
 //! directory nor comes nearer to being taken for it.
 
 use crate::error::Error;
-use crate::ids::{GroupId, LogPosition, NodeId};
-use crate::membership::command::Standing;
 use crate::membership::join::{self, Answer, Ask};
 use crate::node::Node;
 use crate::raft::{divergence, have_diverged};
 use crate::requests::RequestHandler;
 use crate::transport::Incarnation;
+use cluster_base::{GroupId, LogPosition, NodeId, Standing};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

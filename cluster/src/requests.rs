@@ -1,25 +1,22 @@
 //! Requests of other nodes: which part of this node answers which kind.
 
-use crate::admission;
-use crate::envelope;
-use crate::environment::lock;
-use crate::history::{self, Observation};
-use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::log::Log;
 use crate::membership::command::Command;
 use crate::membership::incarnations::{Incarnations, SILENCE_MAX};
 use crate::membership::join::{Answer, Ask};
 use crate::membership::machine::Machine;
-use crate::message;
 use crate::node::{Node, Obstacle};
 use crate::partition::Donors;
 use crate::status::Report;
-use crate::steward;
 use crate::tls::Certificate;
 use crate::transport::{
     Directory, Handler, Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Reply, Request,
     Roster as _,
 };
+use crate::{admission, envelope, message, steward};
+use cluster_base::environment::lock;
+use cluster_base::history::{self, Observation};
+use cluster_base::{ClusterId, GroupId, NodeId};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;

@@ -6,15 +6,14 @@
 //!
 //! A leader that falls silent does not say so. What waits for it is sent to the next one as soon as this node knows of that.
 
-use crate::envelope;
-use crate::environment::Backoff;
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, NodeId, Offset, PartitionId};
-use crate::message;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Refusal};
 use crate::transport::{CallError as TransportError, Lane, Reply, Request, Response};
+use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::environment::Backoff;
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, NodeId, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -137,7 +136,7 @@ impl Node {
         asked: NodeId,
         attempt: impl Future<Output = Result<Attempt<T>, E>>,
     ) -> Result<Attempt<T>, E> {
-        if crate::planted::has("waits-for-silent") {
+        if cluster_base::planted::has("waits-for-silent") {
             return attempt.await;
         }
         let before = self.leader_of(group);

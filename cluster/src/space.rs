@@ -5,9 +5,9 @@
 //! durably is purged at once. What they do not is reported to the product ([`crate::Cluster::blocked_purges`]), and to the other nodes:
 //! only a partition's leader can make its state durable further, by a checkpoint.
 
-use crate::ids::{Offset, PartitionId};
 use crate::log::Space;
 use crate::node::Node;
+use cluster_base::{Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

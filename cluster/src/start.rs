@@ -1,16 +1,9 @@
 //! From a directory and a configuration to a node that serves.
 
-use crate::announce;
 use crate::config::{Config, ip_of};
-use crate::encryption;
-use crate::environment::{Environment, Listener, is_exhausted};
 use crate::error::Error;
-use crate::history::{self, Observation};
-use crate::hosting;
-use crate::ids::{ClusterId, GroupId, NodeId};
-use crate::level;
 use crate::membership::answering::Answering;
-use crate::membership::command::{Command, NodeAddress, Outcome, Standing};
+use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
 use crate::membership::enter::{self, Entrance};
 use crate::membership::founding::NewNode;
@@ -23,12 +16,12 @@ use crate::membership::trust::Trust;
 use crate::node::Node;
 use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
-use crate::rejoin;
 use crate::requests::RequestHandler;
-use crate::space;
-use crate::state_machine::{Host, StateMachine};
-use crate::steward;
 use crate::transport::{self, Gate, Limits, Transport};
+use crate::{announce, encryption, hosting, level, rejoin, space, steward};
+use cluster_base::environment::{Environment, Listener, is_exhausted};
+use cluster_base::history::{self, Observation};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, Standing, StateMachine};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,7 +81,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let address = own_address(&config, &*listener, found.address())?;
     let state = found.metadata.as_ref().map(|stored| stored.state.clone()).unwrap_or_default();
     let states = watch::Sender::new(Arc::new(state));
-    host.follow_keys(Arc::new(states.subscribe()));
+    host.follow_keys(Arc::new(crate::membership::machine::LatestKeys(states.subscribe())));
     if let Some(stored) = &found.metadata {
         encryption::check_own(&config, &stored.state, stored.node).map_err(Error::Refused)?;
     }

@@ -4,9 +4,8 @@
 //! knows of a partition that another one leads may be that old.
 
 use crate::config::Build;
-use crate::environment::lock;
-use crate::ids::{ClusterId, LogPosition, NodeId, Offset, PartitionId, Term};
-use crate::membership::command::Standing;
+use cluster_base::environment::lock;
+use cluster_base::{ClusterId, LogPosition, NodeId, Offset, PartitionId, Standing, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};

@@ -7,22 +7,21 @@
 //! beginning.
 
 use crate::config::Build;
-use crate::envelope;
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, LogPosition, NodeId, PartitionId};
-use crate::membership::command::{Command, Outcome, Standing};
+use crate::membership::command::{Command, Outcome};
 use crate::membership::machine;
 use crate::membership::placement::{self, Led};
 use crate::membership::readiness::Readiness;
 use crate::membership::reconcile::{Step, Wanted, next_step};
 use crate::membership::silence::Silence;
 use crate::membership::state::{self, State};
-use crate::message;
 use crate::node::Node;
 use crate::partition::Replica;
 use crate::status::{Progress, Report};
 use crate::transport::{CallError, Lane, Reply, Request, Response};
+use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, LogPosition, NodeId, PartitionId, Standing};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
@@ -226,7 +225,7 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut O
     let missed = silence.longer_than(node.config().alive_timeout, Instant::now());
     let is_expected =
         |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
-    let has_successor = has_newcomer(&state, is_expected) && !crate::planted::has("replaces-the-living");
+    let has_successor = has_newcomer(&state, is_expected) && !cluster_base::planted::has("replaces-the-living");
     // Each node that enters begins the wait anew: an answer from before it came does not show that the sender still lives.
     let entered = state.nodes.len();
     let waiting = newcomer_since.filter(|(then, _)| *then == entered);
@@ -321,7 +320,7 @@ async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness
     // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
     let keeps_up = |partition, id| {
-        readiness.has_lasted(partition, id, ready_for, now) || crate::planted::has("hands-over-blindly")
+        readiness.has_lasted(partition, id, ready_for, now) || cluster_base::planted::has("hands-over-blindly")
     };
     let handovers = handovers(reports, takes, keeps_up);
     join_all(handovers.into_iter().map(|(partition, from, to)| ask(node, partition, from, to))).await;
@@ -402,9 +401,9 @@ fn ticks(every: Duration) -> tokio::time::Interval {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClusterId, Term};
     use crate::membership::command::NodeAddress;
     use crate::status::LedReport;
+    use cluster_base::{ClusterId, Term};
 
     fn report(accepts_appends: bool, led: &[u16]) -> Report {
         let led = led.iter().map(|partition| LedReport {

@@ -1,8 +1,8 @@
 //! From an accepted stream to a connection that a protocol serves.
 
 use super::stream::WatchedStream;
-use crate::environment::{Listener, Stream, Tasks};
 use crate::tls::{Certificate, Tls};
+use cluster_base::environment::{Listener, Stream, Tasks};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::record::ALIGNMENT;
 use super::state::Bounds;
-use crate::environment::BLOCK_BYTES;
+use cluster_base::environment::BLOCK_BYTES;
 use std::path::PathBuf;
 use std::time::Duration;
 

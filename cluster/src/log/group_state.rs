@@ -1,7 +1,7 @@
 //! What the log knows of a group besides its entries.
 
-use crate::ids::{LogPosition, Offset};
 use bytes::Bytes;
+use cluster_base::{LogPosition, Offset};
 
 /// What the log knows of a group besides its entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

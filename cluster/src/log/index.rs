@@ -9,8 +9,8 @@
 //! accepted when it is read again, and one with a gap is accepted in neither case.
 
 use super::group_state::{GroupState, LogState};
-use crate::ids::{LogPosition, Offset};
 use bytes::Bytes;
+use cluster_base::{LogPosition, Offset};
 use std::collections::VecDeque;
 
 /// Where a record is on the disk.
@@ -230,7 +230,7 @@ fn shown(position: Option<LogPosition>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{NodeId, Term};
+    use cluster_base::{NodeId, Term};
 
     fn position(term: u64, offset: u64) -> LogPosition {
         LogPosition { term: Term(term), leader: NodeId(1), offset: Offset(offset) }

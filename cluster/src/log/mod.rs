@@ -50,9 +50,9 @@ pub use segment::Done;
 pub use shared::Activity;
 pub use state::{NeededPurge, Space};
 
-use crate::environment::{Environment, lock};
-use crate::ids::{GroupId, LogPosition, Offset};
 use bytes::Bytes;
+use cluster_base::environment::{Environment, lock};
+use cluster_base::{GroupId, LogPosition, Offset};
 use index::Change;
 use segment::Segment;
 use shared::{Running, Shared};
@@ -392,7 +392,7 @@ fn invalid(reason: String) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{NodeId, Term};
+    use cluster_base::{NodeId, Term};
 
     #[tokio::test]
     async fn what_a_member_lacks_is_counted_in_entries_and_in_bytes() {

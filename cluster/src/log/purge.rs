@@ -16,8 +16,8 @@
 use super::segment::{Draft, PIECE_BYTES, Segment, remove_temporary};
 use super::shared::Shared;
 use super::state::Chore;
-use crate::environment::{Disk, is_exhausted};
-use crate::history::{self, Observation};
+use cluster_base::environment::{Disk, is_exhausted};
+use cluster_base::history::{self, Observation};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

@@ -33,8 +33,8 @@
 //! segment: the first have another generation, the second lack the right salt, which is drawn at random for every segment.
 
 use super::group_state::{GroupState, LogState};
-use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use bytes::Bytes;
+use cluster_base::{GroupId, LogPosition, NodeId, Offset, Term};
 
 /// Bytes of a record before its payload.
 pub(super) const HEADER_BYTES: usize = 64;

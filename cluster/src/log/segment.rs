@@ -21,8 +21,8 @@
 
 use super::error::Error;
 use super::record::{self, Flaw, HEADER_BYTES, Header, u32_at, u64_at};
-use crate::environment::{Access, BLOCK_BYTES, Disk, File, is_exhausted};
 use bytes::Bytes;
+use cluster_base::environment::{Access, BLOCK_BYTES, Disk, File, is_exhausted};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -307,7 +307,7 @@ fn header_flaw(header: &[u8], generation: u64, length: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::SystemDisk;
+    use cluster_base::environment::SystemDisk;
 
     #[test]
     fn golden_header_opens_as_ever() {

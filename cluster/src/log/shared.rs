@@ -3,7 +3,7 @@
 use super::config::LogConfig;
 use super::record::Kind;
 use super::state::{Bounds, State};
-use crate::environment::{Environment, lock};
+use cluster_base::environment::{Environment, lock};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;

@@ -15,8 +15,8 @@
 use super::index::{Change, Group, Located, Place};
 use super::record::{self, Header, Kind};
 use super::segment::{Done, Draft, FIRST_RECORD, Queued, Segment};
-use crate::ids::{GroupId, LogPosition, Offset};
 use bytes::Bytes;
+use cluster_base::{GroupId, LogPosition, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -509,8 +509,8 @@ pub(super) fn parts(change: &Change) -> (Kind, u8, Option<LogPosition>, Bytes) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::SystemDisk;
-    use crate::ids::{NodeId, Term};
+    use cluster_base::environment::SystemDisk;
+    use cluster_base::{NodeId, Term};
     use std::path::Path;
 
     #[test]

@@ -1,8 +1,8 @@
 //! Where nodes say that they are. The metadata has their addresses too, but cannot be changed before its group has a leader, and after a
 //! move the nodes first have to find each other to elect one.
 
-use crate::environment::lock;
-use crate::ids::NodeId;
+use cluster_base::NodeId;
+use cluster_base::environment::lock;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 

@@ -2,11 +2,10 @@
 
 use super::founding::NewNode;
 use super::join::Answer;
-use crate::envelope;
-use crate::environment::{Environment, Listener};
-use crate::ids::{ClusterId, NodeId};
-use crate::message;
 use crate::transport::{Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Transport};
+use crate::{envelope, message};
+use cluster_base::environment::{Environment, Listener};
+use cluster_base::{ClusterId, NodeId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 

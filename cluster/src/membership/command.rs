@@ -1,9 +1,8 @@
 //! What can be proposed to the metadata group.
 
 use super::protection::{AuditRecord, JoinToken};
-use crate::ids::{ClusterId, NodeId, PartitionId};
-use crate::secret::SecretHash;
 use bytes::Bytes;
+use cluster_base::{ClusterId, NodeId, PartitionId, SecretHash, Standing};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,20 +111,6 @@ pub enum Command {
     },
     /// Adds a record to the audit, or its outcome.
     Audit(AuditRecord),
-}
-
-/// Whether a node belongs to the cluster, and whether it should hold partitions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Standing {
-    /// It holds its share of the partitions.
-    Active,
-    /// It was unreachable for so long that its share went to others. It gets a share again when it returns.
-    Away,
-    /// An operator wants its share to go to others.
-    Draining,
-    /// It has left for good.
-    Left,
 }
 
 /// A node's name and addresses.

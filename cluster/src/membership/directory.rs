@@ -4,9 +4,9 @@ use super::command::NodeAddress;
 use super::identity::{self, Identity};
 use super::machine::{self, Stored};
 use crate::config::Config;
-use crate::environment::{Disk, Environment};
 use crate::error::Error;
-use crate::ids::{ClusterId, NodeId};
+use cluster_base::environment::{Disk, Environment};
+use cluster_base::{ClusterId, NodeId};
 use std::io;
 use std::path::Path;
 

@@ -8,7 +8,7 @@
 //! | 16 | 4 | CRC-32C of version, length and content, little-endian |
 //! | 20 | length | content, postcard |
 
-use crate::environment::{Access, Disk, Environment, lock};
+use cluster_base::environment::{Access, Disk, Environment, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, IoSlice};

@@ -14,7 +14,7 @@
 //! collected, and nodes that were cut off from the rest of their cluster when they lost their disks.
 
 use crate::config::Config;
-use crate::ids::ClusterId;
+use cluster_base::ClusterId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! Which node of which cluster a data directory belongs to: the file `identity`, written before the node serves.
 
 use super::file::{self, Kind};
-use crate::environment::Environment;
-use crate::ids::{ClusterId, NodeId};
+use cluster_base::environment::Environment;
+use cluster_base::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::io;
 

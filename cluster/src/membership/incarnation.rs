@@ -4,8 +4,8 @@
 //! back with an older directory ([`super::incarnations`]). The file also tells a directory from its copy.
 
 use super::file::{self, Kind};
-use crate::environment::{Environment, is_exhausted};
 use crate::transport::{EARLIER_INCARNATIONS_MAX, Incarnation};
+use cluster_base::environment::{Environment, is_exhausted};
 use std::io;
 
 const KIND: Kind = Kind { path: "incarnation", magic: *b"HMLF", version: 1 };
@@ -59,7 +59,7 @@ async fn read(environment: &Environment) -> io::Result<(Incarnation, bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::birth;
+    use cluster_base::environment::birth;
     use std::path::Path;
 
     #[test]

@@ -11,9 +11,9 @@
 //! The known incarnation, too, is refused if it comes back with a shorter log, as after restoring a snapshot of a machine with its memory.
 
 use super::file::{self, Kind};
-use crate::environment::{Environment, lock};
-use crate::ids::NodeId;
 use crate::transport::{Incarnation, IncarnationRefusal, IncarnationWatch};
+use cluster_base::NodeId;
+use cluster_base::environment::{Environment, lock};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Mutex;
@@ -64,7 +64,7 @@ impl Known {
             };
         let is_over = self.links.receiver_count() == 0 || silent_for.is_none_or(|silent| silent > SILENCE_MAX);
         match () {
-            () if crate::planted::has("takes-old-copies") => Ok(()),
+            () if cluster_base::planted::has("takes-old-copies") => Ok(()),
             () if !descends => Err(IncarnationRefusal::Older),
             () if !is_over => Err(IncarnationRefusal::AlsoRuns),
             () => Ok(()),

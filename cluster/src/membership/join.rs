@@ -4,13 +4,12 @@
 //! the metadata group, which answers with the node's id: always the same one for this entry number. So asking again, after a lost
 //! answer or a crash of either side, does not add a second node.
 
-use super::command::{NodeAddress, Outcome, Standing};
+use super::command::{NodeAddress, Outcome};
 use super::founding::NewNode;
-use crate::envelope;
-use crate::environment::Environment;
-use crate::ids::{ClusterId, GroupId, LogPosition, NodeId};
-use crate::message;
 use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
+use crate::{envelope, message};
+use cluster_base::environment::Environment;
+use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -9,14 +9,14 @@ use super::file::{self, Kind};
 use super::protection::Protection;
 use super::state::{Features, State};
 use crate::envelope;
-use crate::environment::{Environment, lock};
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, LogPosition, NodeId};
-use crate::state_machine::{
-    Committed, Durable, KeySource, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
-};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_base::environment::{Environment, lock};
+use cluster_base::history::{self, Observation};
+use cluster_base::{
+    Committed, Durable, GroupId, KeySource, LogPosition, NodeId, Payload, SNAPSHOT_CHUNK_BYTES_MAX, Snapshot,
+    SnapshotChunks, StateMachine,
+};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -88,13 +88,16 @@ struct Held {
     durable_keys: u64,
 }
 
-impl KeySource for watch::Receiver<Arc<State>> {
+/// The API keys in the latest metadata.
+pub struct LatestKeys(pub watch::Receiver<Arc<State>>);
+
+impl KeySource for LatestKeys {
     fn revision(&self) -> u64 {
-        self.borrow().protection.keys_revision
+        self.0.borrow().protection.keys_revision
     }
 
     fn keys(&self) -> (u64, Bytes) {
-        let protection = &self.borrow().protection;
+        let protection = &self.0.borrow().protection;
         (protection.keys_revision, protection.keys.clone())
     }
 }
@@ -162,7 +165,7 @@ impl Machine {
 
     /// Notes where a node listens, as it says itself.
     pub fn note_address(&self, node: NodeId, address: &str) {
-        if crate::planted::has("forgets-addresses") {
+        if cluster_base::planted::has("forgets-addresses") {
             return;
         }
         self.addresses.note(node, address);
@@ -285,10 +288,9 @@ impl SnapshotChunks for Chunks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClusterId, Offset, PartitionId, Term};
-    use crate::membership::command::{NodeAddress, Standing};
+    use crate::membership::command::NodeAddress;
     use crate::membership::protection::{AuditRecord, JoinToken};
-    use crate::secret::SecretHash;
+    use cluster_base::{ClusterId, Offset, PartitionId, SecretHash, Standing, Term};
     use std::collections::BTreeMap;
 
     fn address(name: &str) -> NodeAddress {

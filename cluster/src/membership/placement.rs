@@ -3,7 +3,7 @@
 //! Nodes hold nearly the same number of replicas: it differs by at most one. As few replicas as possible are moved: a node keeps a
 //! partition unless that would leave another node with too few.
 
-use crate::ids::{NodeId, PartitionId};
+use cluster_base::{NodeId, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Which nodes hold each partition.

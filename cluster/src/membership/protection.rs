@@ -1,8 +1,7 @@
 //! The part of the metadata that says who may do what, and who did: keys, certificates, join tokens, the audit.
 
-use crate::ids::NodeId;
-use crate::secret::SecretHash;
 use bytes::Bytes;
+use cluster_base::{NodeId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,6 +1,6 @@
 //! How long voters have been ready to lead. Pure.
 
-use crate::ids::{NodeId, PartitionId, Term};
+use cluster_base::{NodeId, PartitionId, Term};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! The next step from a group's members to those that it should have. Each step is safe by itself. Pure.
 
-use crate::ids::NodeId;
 use crate::raft::View;
+use cluster_base::NodeId;
 use std::collections::BTreeSet;
 
 /// The members that a group should have.
@@ -79,7 +79,7 @@ pub fn next_step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Offset;
+    use cluster_base::Offset;
 
     fn set(ids: &[u64]) -> BTreeSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()

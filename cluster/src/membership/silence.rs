@@ -1,6 +1,6 @@
 //! How long nodes have been unreachable. Pure.
 
-use crate::ids::NodeId;
+use cluster_base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -5,12 +5,11 @@
 //! - every slot belongs to a partition that exists; slots and partitions are fixed at creation;
 //! - a placement names only nodes that have not left, each at most once per partition, at least one.
 
-use super::command::{Command, NodeAddress, Outcome, Standing};
+use super::command::{Command, NodeAddress, Outcome};
 use super::protection::Protection;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
-use crate::ids::{ClusterId, NodeId, PartitionId};
-use crate::secret::SecretHash;
 use bytes::Bytes;
+use cluster_base::{ClusterId, NodeId, PartitionId, SecretHash, Standing};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

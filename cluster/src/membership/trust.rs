@@ -31,7 +31,7 @@ impl Roster for Trust {
     /// A node that is new or alone has nobody who could need plain text.
     fn allows_plain(&self) -> bool {
         let state = self.states.borrow();
-        (!state.protection.is_encrypted() || crate::planted::has("falls-back-for-ever")) && state.nodes.len() > 1
+        (!state.protection.is_encrypted() || cluster_base::planted::has("falls-back-for-ever")) && state.nodes.len() > 1
     }
 
     fn may_speak_as(&self, identity: Identity, certificate: &Certificate) -> bool {
@@ -52,7 +52,7 @@ impl Roster for Trust {
 mod tests {
     use super::super::command::{Command, NodeAddress};
     use super::*;
-    use crate::ids::{ClusterId, NodeId};
+    use cluster_base::{ClusterId, NodeId};
 
     #[test]
     fn a_certificate_speaks_for_its_own_node_only() {

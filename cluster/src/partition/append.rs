@@ -2,10 +2,10 @@
 
 use super::replica::{CREDIT_BYTES, Replica};
 use super::rounds::Proposal;
-use crate::ids::{NodeId, Offset, Term};
 use crate::log::Space;
 use crate::raft::{WriteError, Written};
 use bytes::Bytes;
+use cluster_base::{NodeId, Offset, Term};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};

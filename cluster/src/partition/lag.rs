@@ -4,7 +4,7 @@
 //! for seconds while clients write as fast as they can, and queries for what was just written wait as long.
 //! So appends keep close to it while queries come. At other times they may run ahead for a burst, but not for a whole import.
 
-use crate::ids::Offset;
+use cluster_base::{Offset, ReaderPosition};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,15 +25,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_millis(1500);
 /// Most rounds that are remembered one by one; further ones are added to the last.
 const ROUNDS_MAX: usize = 1024;
-
-/// Where the reader is that follows the log on its leader.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ReaderPosition {
-    /// It has read everything up to here. With `None`, as at the beginning, appends do not wait.
-    pub offset: Option<Offset>,
-    /// Whether queries wait for what it reads.
-    pub is_awaited: bool,
-}
 
 /// What the reader has not read yet.
 #[derive(Default)]

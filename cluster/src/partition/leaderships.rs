@@ -1,7 +1,7 @@
 //! Which groups this node leads and may serve.
 
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, PartitionId, Term};
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, PartitionId, Term};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -16,7 +16,6 @@ mod tail;
 
 pub(crate) use append::Refusal;
 pub use append::{AppendError, Appended};
-pub use lag::ReaderPosition;
 pub(crate) use leaderships::Leaderships;
 pub use read_barrier::ReadError;
 pub(crate) use rebuild::{Donors, FetchError, fetch, has_lost_store};

@@ -3,9 +3,9 @@
 //! A round is one [`Group::read_index`]. The round that answers a call must begin after the call. So calls that come during a round
 //! wait for the next one.
 
-use crate::environment::next_turn;
-use crate::ids::Offset;
 use crate::raft::{Group, WriteError};
+use cluster_base::Offset;
+use cluster_base::environment::next_turn;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};

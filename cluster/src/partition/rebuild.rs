@@ -3,15 +3,13 @@
 //!
 //! The log itself is intact, including the vote. Only entries that are in the fetched state, or that contradict it, are dropped.
 
-use crate::envelope;
-use crate::ids::{GroupId, LogPosition, NodeId};
 use crate::log::GroupLog;
-use crate::message;
 use crate::raft::GroupContext;
 use crate::raft::spool::Spool;
-use crate::state_machine::{Durable, SnapshotChunks, StateMachine};
 use crate::transport::{Lane, Reply, Request, Response, Transport};
+use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::{Durable, GroupId, LogPosition, NodeId, SnapshotChunks, StateMachine};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -211,11 +209,10 @@ impl Donors {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::Environment;
-    use crate::ids::{Offset, Term};
     use crate::log::{Log, LogConfig, Record};
-    use crate::state_machine::Snapshot;
     use async_trait::async_trait;
+    use cluster_base::environment::Environment;
+    use cluster_base::{Offset, Snapshot, Term};
 
     fn at(term: u64, offset: u64) -> LogPosition {
         LogPosition { term: Term(term), leader: NodeId(1), offset: Offset(offset) }
@@ -246,7 +243,7 @@ mod tests {
             Durable::default()
         }
 
-        fn apply(&self, _: crate::state_machine::Committed) -> io::Result<Bytes> {
+        fn apply(&self, _: cluster_base::Committed) -> io::Result<Bytes> {
             Ok(Bytes::new())
         }
 

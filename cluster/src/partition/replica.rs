@@ -5,16 +5,14 @@
 //! - **Invariant**: the log is purged only up to what the state machine holds durably.
 //! - [`Replica::close`] ends a replica's tasks. A group that stops by itself stops the node.
 
-use super::lag::ReaderPosition;
 use super::leaderships::Leaderships;
 use super::read_barrier::{self, Caller, ReadError};
 use super::rebuild;
 use super::rounds::{self, Proposal};
-use crate::environment::lock;
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, NodeId, Offset, PartitionId, Term};
 use crate::raft::{Group, GroupContext, View};
-use crate::state_machine::StateMachine;
+use cluster_base::environment::lock;
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, NodeId, Offset, PartitionId, ReaderPosition, StateMachine, Term};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -156,7 +154,7 @@ impl Replica {
     pub(crate) fn is_caught_up(&self, member: NodeId) -> bool {
         let matched = self.view().matched.get(&member).copied().flatten();
         let bytes_max =
-            if crate::planted::has("hands-over-blindly") { BEHIND_BYTES_MAX << 10 } else { BEHIND_BYTES_MAX };
+            if cluster_base::planted::has("hands-over-blindly") { BEHIND_BYTES_MAX << 10 } else { BEHIND_BYTES_MAX };
         self.inner.group.log().has_at_most_after(matched, BEHIND_ENTRIES_MAX, bytes_max)
     }
 
@@ -271,7 +269,7 @@ fn purgeable(view: &View, wanted: Offset, is_alive: impl Fn(NodeId) -> bool, too
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::LogPosition;
+    use cluster_base::LogPosition;
 
     fn view(is_leader: bool, applied: (u64, u64)) -> View {
         let applied = LogPosition { term: Term(applied.0), leader: NodeId(applied.1), offset: Offset(9) };

@@ -11,10 +11,10 @@
 //! worth a round of their own, and need not wait for others. All rounds wait while the log's reader on this node is too far behind
 //! ([`super::lag`]).
 
-use super::lag::{Lag, ReaderPosition};
-use crate::ids::Offset;
+use super::lag::Lag;
 use crate::raft::{Group, READ_BYTES_MAX, WriteError, Written};
 use bytes::Bytes;
+use cluster_base::{Offset, ReaderPosition};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::VecDeque;

@@ -1,11 +1,9 @@
 //! Reading applied entries from the log.
 
-use super::lag::ReaderPosition;
 use super::replica::Replica;
-use crate::ids::Offset;
 use crate::log::Record;
 use crate::raft::{KIND_BLANK, KIND_DATA, KIND_MEMBERS};
-use crate::state_machine::{Committed, Payload};
+use cluster_base::{Committed, Offset, Payload, ReaderPosition};
 use std::io;
 
 impl Replica {

@@ -8,10 +8,11 @@ use super::deferred::{Deferred, DeferredRun};
 use super::types::{
     Answer, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
 };
-use crate::environment::{Tasks, lock};
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, LogPosition, Offset};
-use crate::state_machine::{Begun, Committed, DeferredWork, Durable, HISTORY, Pace, Payload, StateMachine};
+use cluster_base::environment::{Tasks, lock};
+use cluster_base::history::{self, Observation};
+use cluster_base::{
+    Begun, Committed, DeferredWork, Durable, GroupId, HISTORY, LogPosition, Offset, Pace, Payload, StateMachine,
+};
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};

@@ -23,9 +23,9 @@
 
 use super::types::{Ballot, TypeConfig, position};
 use crate::envelope;
-use crate::ids::{LogPosition, NodeId, Offset};
 use crate::log::GroupLog;
 use bytes::Bytes;
+use cluster_base::{LogPosition, NodeId, Offset};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::{RaftState, ServerState};
@@ -86,9 +86,9 @@ pub fn follows(log: &GroupLog, vote: &Bytes) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::Environment;
-    use crate::ids::{GroupId, Term};
     use crate::log::{Log, LogConfig};
+    use cluster_base::environment::Environment;
+    use cluster_base::{GroupId, Term};
     use futures::FutureExt;
     use std::pin::pin;
 

@@ -1,12 +1,11 @@
 //! What the groups of a node have in common.
 
 use super::restored::CommittedElsewhere;
-use crate::config::{Config, PAYLOAD_BYTES_MAX};
-use crate::environment::Environment;
-use crate::ids::NodeId;
+use crate::config::Config;
 use crate::log::Log;
-use crate::state_machine::SNAPSHOT_CHUNK_BYTES_MAX;
 use crate::transport::{BODY_BYTES_MAX, Transport};
+use cluster_base::environment::Environment;
+use cluster_base::{NodeId, PAYLOAD_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
 use std::sync::Arc;
 
 const _: () = assert!(PAYLOAD_BYTES_MAX <= BODY_BYTES_MAX, "a frame holds the largest entry");

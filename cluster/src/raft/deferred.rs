@@ -1,8 +1,8 @@
 //! Work that applied entries have deferred: one piece at a time, in steps that are spread over time.
 
-use crate::environment::Tasks;
-use crate::state_machine::DeferredWork;
 use bytes::Bytes;
+use cluster_base::DeferredWork;
+use cluster_base::environment::Tasks;
 use std::io;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -10,12 +10,11 @@ use super::types::{Answer, Data, TypeConfig, leadership, log_id, position};
 use super::view::View;
 use super::watchdog;
 use crate::config::Config;
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use crate::log::{Admitted, GroupLog, RECORD_OVERHEAD_BYTES};
-use crate::state_machine::StateMachine;
 use crate::transport::{Reply, Request};
 use bytes::Bytes;
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, LogPosition, NodeId, Offset, StateMachine, Term};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use openraft::alias::WatchReceiverOf;
@@ -314,7 +313,7 @@ impl Group {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node does not lead yet"))?;
         assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
         let follows = timeout(CONFIRM_TIMEOUT, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);
-        if !follows && !crate::planted::has("hands-over-blindly") {
+        if !follows && !cluster_base::planted::has("hands-over-blindly") {
             return Err(io::Error::other(format!("node {to} does not follow this leader now")));
         }
         self.raft.trigger().transfer_leader(to.0).await.map_err(other)
@@ -340,7 +339,7 @@ impl Group {
         }
         self.raft.trigger().purge_log(upto.0).await.map_err(other)?;
         for _ in 0..CUTS_MAX {
-            if !crate::planted::has("purge-waits") {
+            if !cluster_base::planted::has("purge-waits") {
                 self.network.purging.send_replace(upto);
             }
             let is_purged = async {
@@ -426,7 +425,7 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
         election_timeout_max: millis(config.election_timeout_max) * 7 / 8,
         // If it were on, a leader that lost unsynced entries in a power cut would resume its term and write other entries at their
         // offsets, while a follower has kept the first ones: replicas would differ.
-        enable_leader_restore: Some(crate::planted::has("leader-restore")),
+        enable_leader_restore: Some(cluster_base::planted::has("leader-restore")),
         enable_pre_vote: Some(true),
         // The first entries of a replica that begins anew may name it as the only voter, as it was long ago. It would elect itself,
         // and commit alone. [`Group::set_may_lead`] allows elections later.

@@ -3,7 +3,7 @@
 //! A heartbeat does not say when it was sent, and may have waited in a socket while this process was paused. So it is dated by the arrival
 //! of the one before it, and counts only if it has not come right behind that one.
 
-use crate::ids::Offset;
+use cluster_base::Offset;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -6,8 +6,8 @@
 use super::types::{Ballot, Entry, LogId, TypeConfig, Vote, log_id, position};
 use super::wire;
 use crate::envelope;
-use crate::ids::Offset;
 use crate::log::{GroupLog, Record};
+use cluster_base::Offset;
 use futures::{Stream, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};

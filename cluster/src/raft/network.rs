@@ -9,14 +9,13 @@
 
 use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, SnapshotAnswer, SnapshotStep, VoteAnswer};
-use crate::envelope;
-use crate::environment::{Backoff, Entropy};
-use crate::history::{self, Observation};
-use crate::ids::{GroupId, NodeId, Offset};
 use crate::log::GroupLog;
-use crate::message;
 use crate::transport::{CallError, Lane, Pending, Request, Response, Transport};
+use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::environment::{Backoff, Entropy};
+use cluster_base::history::{self, Observation};
+use cluster_base::{GroupId, NodeId, Offset};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, Stream};
@@ -386,7 +385,7 @@ fn streaming(error: Error) -> StreamingError<TypeConfig> {
 mod tests {
     use super::super::types::{Entry, leadership};
     use super::*;
-    use crate::ids::{LogPosition, Term};
+    use cluster_base::{LogPosition, Term};
     use futures::channel::mpsc;
     use openraft::EntryPayload;
 

@@ -1,8 +1,7 @@
-//! Bugs [planted](crate::planted) in consensus that take more than a line.
+//! Bugs [planted](cluster_base::planted) in consensus that take more than a line.
 
-use crate::ids::{GroupId, LogPosition, Offset};
-use crate::planted::has;
-use crate::state_machine::Payload;
+use cluster_base::planted::has;
+use cluster_base::{GroupId, LogPosition, Offset, Payload};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Bug `lost-entry`: the first replica that applies a certain entry applies a blank one instead.

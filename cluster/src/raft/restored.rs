@@ -3,8 +3,8 @@
 //! Raft counts on a majority having every committed entry. After such a restore only the newest replica may have one, and the others
 //! could elect a leader that writes over it.
 
-use crate::environment::lock;
-use crate::ids::{GroupId, LogPosition};
+use cluster_base::environment::lock;
+use cluster_base::{GroupId, LogPosition};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub fn divergence(sign: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{NodeId, Offset, Term};
+    use cluster_base::{NodeId, Offset, Term};
 
     #[test]
     fn only_a_later_leaders_entry_among_the_committed_ones_overwrites_them() {

@@ -15,13 +15,12 @@ use super::network::APPENDS_IN_FLIGHT;
 use super::restored::{CommittedElsewhere, divergence, overwrites};
 use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
-use crate::envelope;
-use crate::environment::{Environment, lock};
-use crate::ids::{GroupId, LogPosition, NodeId, Offset, Term};
 use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES};
-use crate::message;
 use crate::transport::{Reply, Request};
+use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::environment::{Environment, lock};
+use cluster_base::{GroupId, LogPosition, NodeId, Offset, Term};
 use futures::{Stream, StreamExt, stream};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 use serde::Serialize;
@@ -326,8 +325,8 @@ async fn answer_within<A: Serialize, E>(time: Duration, reply: Reply, answer: im
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{LogPosition, Offset};
     use crate::transport::CallError;
+    use cluster_base::{LogPosition, Offset};
     use futures::FutureExt;
     use tokio::time::{Instant, sleep};
 

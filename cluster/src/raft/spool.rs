@@ -4,11 +4,10 @@
 //! but time. The file needs no sync, because a crash ends the transfer. The checksum of every chunk is kept in memory, and checked
 //! when the chunk is read back.
 
-use crate::environment::{Access, Environment, File};
-use crate::ids::GroupId;
-use crate::state_machine::SnapshotChunks;
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_base::environment::{Access, Environment, File};
+use cluster_base::{GroupId, SnapshotChunks};
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -3,12 +3,11 @@
 use super::applier::Applier;
 use super::log_store::LogStore;
 use super::types::TypeConfig;
-use crate::environment::Environment;
-use crate::ids::GroupId;
 use crate::log::{Log, LogConfig};
-use crate::state_machine::{Committed, Durable, Payload, Snapshot, SnapshotChunks, StateMachine};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_base::environment::Environment;
+use cluster_base::{Committed, Durable, GroupId, Payload, Snapshot, SnapshotChunks, StateMachine};
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use std::io;
@@ -77,7 +76,7 @@ async fn log_store_and_applier_pass_openrafts_suite() {
 #[tokio::test]
 async fn a_read_for_a_follower_that_begins_in_purged_entries_leaves_no_gap() {
     use super::types::{Entry, log_id};
-    use crate::ids::{LogPosition, NodeId, Offset, Term};
+    use cluster_base::{LogPosition, NodeId, Offset, Term};
     use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
     let (_directory, mut store, _) = Builder.build().await.unwrap();
     let at = |offset| log_id(LogPosition { term: Term(1), leader: NodeId(1), offset: Offset(offset) });

@@ -5,9 +5,8 @@
 
 use super::runtime::Runtime;
 use crate::envelope;
-use crate::ids::{LogPosition, NodeId, Offset, Term};
-use crate::state_machine::SnapshotChunks;
 use bytes::Bytes;
+use cluster_base::{LogPosition, NodeId, Offset, SnapshotChunks, Term};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::vote::leader_id_adv::CommittedLeaderId;
 use openraft::{EmptyNode, Membership};

@@ -1,7 +1,7 @@
 //! What a node knows of a group at one moment, in the crate's own types.
 
 use super::types::{TypeConfig, position};
-use crate::ids::{LogPosition, NodeId, Offset, Term};
+use cluster_base::{LogPosition, NodeId, Offset, Term};
 use openraft::{EmptyNode, Membership, RaftMetrics, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
 

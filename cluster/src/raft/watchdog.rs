@@ -15,7 +15,7 @@ const BLOCKED_AFTER: Duration = Duration::from_secs(30);
 
 /// Probes the group periodically, and suspends its ticks while a probe is overdue. Ends with the group.
 pub async fn watch(raft: Raft) {
-    if crate::planted::has("ticks-go-on") {
+    if cluster_base::planted::has("ticks-go-on") {
         return;
     }
     loop {

@@ -2,8 +2,8 @@
 
 use super::types::{Ballot, Data, Entry, Members, TypeConfig, Vote, log_id, position};
 use crate::envelope::invalid;
-use crate::ids::LogPosition;
 use bytes::Bytes;
+use cluster_base::LogPosition;
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use serde::{Deserialize, Serialize};
@@ -205,7 +205,7 @@ impl From<VoteAnswer> for openraft::raft::VoteResponse<TypeConfig> {
 mod tests {
     use super::*;
     use crate::envelope::{decode, encode};
-    use crate::ids::{NodeId, Offset, Term};
+    use cluster_base::{NodeId, Offset, Term};
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 

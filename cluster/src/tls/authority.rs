@@ -1,7 +1,7 @@
 //! A CA that makes certificates for nodes and clients, by rcgen.
 
 use super::error::Error;
-use crate::secret::{Secret, SecretHash};
+use cluster_base::{Secret, SecretHash};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SignatureAlgorithm,

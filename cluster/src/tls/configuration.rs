@@ -2,7 +2,7 @@
 
 use super::certificate::Certificate;
 use super::error::{Error, flaw};
-use crate::environment::WallClock;
+use cluster_base::environment::WallClock;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};

@@ -3,7 +3,7 @@
 use super::certificate::Certificate;
 use super::configuration::{Configuration, Pem, Purpose};
 use super::error::{Error, explained};
-use crate::environment::{Stream, WallClock, read_lock, write_lock};
+use cluster_base::environment::{Stream, WallClock, read_lock, write_lock};
 use rustls::CommonState;
 use rustls::pki_types::ServerName;
 use std::net::{IpAddr, Ipv4Addr};

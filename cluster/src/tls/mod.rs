@@ -1,6 +1,6 @@
 //! TLS, by rustls: a port's certificate, which can be replaced while it is in use, and a CA that makes certificates.
 //!
-//! Certificates are judged by the node's [`WallClock`](crate::environment::WallClock). The random numbers of a handshake are the one
+//! Certificates are judged by the node's [`WallClock`](cluster_base::environment::WallClock). The random numbers of a handshake are the one
 //! thing that does not come from the environment.
 
 mod authority;

@@ -1,7 +1,7 @@
 //! Files as operators mix them up, and handshakes.
 
 use super::*;
-use crate::environment::{Clock, WallClock};
+use cluster_base::environment::{Clock, WallClock};
 use std::io;
 use std::ops::Range;
 use std::time::Duration;

@@ -9,7 +9,7 @@
 
 use super::frame::{Frame, FrameError, FrameType, Payload};
 use super::message::{CallError, Outcome, Pending};
-use crate::ids::GroupId;
+use cluster_base::GroupId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use tokio::time::Instant;
 

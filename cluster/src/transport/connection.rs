@@ -18,10 +18,10 @@ use super::message::{CallError, Identity, IncarnationRefusal, IncarnationWatch, 
 use super::reader::{FrameReader, ReadError, Received};
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
-use crate::environment::{Backoff, lock};
-use crate::history::{self, Observation};
-use crate::ids::NodeId;
 use crate::listener::Encryption;
+use cluster_base::NodeId;
+use cluster_base::environment::{Backoff, lock};
+use cluster_base::history::{self, Observation};
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};

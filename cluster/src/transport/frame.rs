@@ -20,8 +20,8 @@
 //!
 //! The prelude has its own checksum because memory is allocated by its lengths before the rest has arrived.
 
-use crate::ids::GroupId;
 use bytes::Bytes;
+use cluster_base::GroupId;
 
 /// The version of this layout.
 pub const VERSION: u8 = 1;

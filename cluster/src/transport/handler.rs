@@ -2,8 +2,8 @@
 
 use super::message::{Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reply::Reply;
-use crate::ids::{ClusterId, NodeId};
 use crate::tls::Certificate;
+use cluster_base::{ClusterId, NodeId};
 use std::time::Duration;
 
 /// Knows where nodes listen.

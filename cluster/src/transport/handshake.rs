@@ -36,8 +36,8 @@ use super::message::{EARLIER_INCARNATIONS_MAX, Identity, Incarnation, Incarnatio
 use super::reader::{FrameReader, ReadError, Received};
 use super::stats::Counters;
 use super::writer::write_frames;
-use crate::ids::{ClusterId, GroupId, NodeId};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use cluster_base::{ClusterId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;

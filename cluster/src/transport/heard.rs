@@ -1,7 +1,7 @@
 //! When the last frame of each node arrived.
 
-use crate::environment::lock;
-use crate::ids::NodeId;
+use cluster_base::NodeId;
+use cluster_base::environment::lock;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
 //! Requests, responses, and why a request may stay without one.
 
-use crate::ids::{ClusterId, GroupId, NodeId};
 use bytes::Bytes;
+use cluster_base::{ClusterId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::future::Future;

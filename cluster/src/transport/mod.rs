@@ -44,8 +44,8 @@ pub use reply::Reply;
 pub use stats::TransportStats;
 pub use stranger::{call_stranger, try_certificates};
 
-use crate::environment::{Environment, Listener, lock};
-use crate::ids::NodeId;
+use cluster_base::NodeId;
+use cluster_base::environment::{Environment, Listener, lock};
 use connection::Connection;
 use heard::HeardNodes;
 use reader::Buffers;

@@ -7,8 +7,8 @@
 
 use super::frame::{FrameError, FrameLimits, PRELUDE_BYTES, Prelude};
 use super::limits::Limits;
-use crate::environment::lock;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use cluster_base::environment::lock;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -205,10 +205,10 @@ impl HandedOut {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::GroupId;
     use crate::transport::frame::{Frame, FrameType, Payload};
     use crate::transport::stats::Counters;
     use crate::transport::writer::write_frames;
+    use cluster_base::GroupId;
     use proptest::prelude::*;
     use std::pin::Pin;
     use std::task::{Context, Poll};

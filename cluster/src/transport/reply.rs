@@ -3,8 +3,8 @@
 use super::frame::{FailureReason, Frame, FrameType, Payload, bytes_of};
 use super::limits::Limits;
 use super::message::{CallError, Outcome, Pending, Response};
-use crate::environment::lock;
-use crate::ids::GroupId;
+use cluster_base::GroupId;
+use cluster_base::environment::lock;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -1,12 +1,11 @@
 //! When entries are applied, and when their deferred work is done.
 
 use super::*;
-use crate::environment::TaskRunner;
-use crate::ids::{LogPosition, NodeId, Term};
 use crate::raft::types::Data;
-use crate::state_machine::{Snapshot, SnapshotChunks};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_base::environment::TaskRunner;
+use cluster_base::{LogPosition, NodeId, Snapshot, SnapshotChunks, Term};
 use futures::future::BoxFuture;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

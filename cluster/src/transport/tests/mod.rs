@@ -13,12 +13,12 @@ use super::reader::{Buffers, FrameReader, Received};
 use super::stats::Counters;
 use super::writer::write_frames;
 use super::*;
-use crate::environment::{
-    Entropy, Environment, Network, Stream, SystemClock, SystemDisk, Tasks, ThreadPool, WallClock,
-};
-use crate::ids::{ClusterId, GroupId};
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_base::environment::{
+    Entropy, Environment, Network, Stream, SystemClock, SystemDisk, Tasks, ThreadPool, WallClock,
+};
+use cluster_base::{ClusterId, GroupId};
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

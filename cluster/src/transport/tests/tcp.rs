@@ -1,7 +1,7 @@
 //! Calls over real sockets.
 
 use super::*;
-use crate::environment::TcpNetwork;
+use cluster_base::environment::TcpNetwork;
 
 #[tokio::test]
 async fn many_large_and_small_calls_pass_whole_over_tcp() {

@@ -1,0 +1,27 @@
+//! What the replicated log and the product share, without consensus or networking protocols.
+//!
+//! - [`environment`]: the network, disk, clock, random numbers and tasks, real or simulated.
+//! - [`StateMachine`] and [`Host`]: the contract between the log and the product that applies its entries.
+//! - [`history`]: typed observations of a node, which the simulator checks.
+//! - Identifiers of nodes, partitions and log positions, and [`Secret`]s.
+//!
+//! The crates that only process data depend on this crate instead of `hourmark-cluster`, so they build without openraft.
+
+pub mod environment;
+pub mod history;
+mod ids;
+mod limits;
+mod node_state;
+#[doc(hidden)]
+pub mod planted;
+mod secret;
+mod state_machine;
+
+pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
+pub use limits::{PAYLOAD_BYTES_MAX, PROTECTION_LEVEL};
+pub use node_state::Standing;
+pub use secret::{Secret, SecretHash};
+pub use state_machine::{
+    Begun, Committed, DeferredWork, Durable, HISTORY, Host, KeySource, Pace, Payload, ReaderPosition,
+    SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks, StateMachine,
+};

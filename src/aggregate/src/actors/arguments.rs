@@ -1,0 +1,40 @@
+//! What an aggregator is started with, and never changes.
+
+use super::progress::Progress;
+use crate::partition::Partition;
+use crate::settings::Settings;
+use crate::windows::window_table::WindowTable;
+use cluster_base::environment::Environment;
+use cluster_base::{Offset, Term};
+use hourmark_metrics::AggregateMetrics;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What an aggregator is started with.
+pub struct Arguments {
+    /// The term it aggregates in.
+    pub term: Term,
+    /// The partition's log and state.
+    pub partition: Arc<dyn Partition>,
+    /// Limits and intervals.
+    pub settings: Settings,
+    /// Shared with the supervisor, which learns from it whether the aggregator stalls, and which entry was being folded when it
+    /// died.
+    pub progress: Arc<Progress>,
+    /// Entries to set aside, because aggregators died folding them.
+    pub poisoned: BTreeSet<Offset>,
+    /// After a death: how far the log was applied then. Events up to there are recorded as soon as their entry is folded, so that
+    /// another death shows which entry causes it.
+    pub record_at_once_until: Option<Offset>,
+    /// Clock, tasks and random numbers of this node.
+    pub environment: Environment,
+    /// Counters.
+    pub metrics: AggregateMetrics,
+}
+
+impl Arguments {
+    /// An empty table for the entries after `folded`.
+    pub fn empty_table(&self, folded: Option<Offset>) -> WindowTable {
+        if folded < self.record_at_once_until { WindowTable::recording_at_once() } else { WindowTable::default() }
+    }
+}

@@ -1,0 +1,70 @@
+//! Every message between the actors of this module, with its bound.
+//!
+//! ractor's mailboxes are unbounded, so the senders limit themselves. An aggregator has at most one `Wake` from its waker, one
+//! `CheckpointDone` and [`READS_WAITING_MAX`] reads waiting, and sends itself at most one `Wake` for each message it handles.
+//! `Tick` and `Check` are sent by timers: some hundred of them gather at an aggregator that hangs, until its supervisor replaces
+//! it.
+
+use crate::partition::{Partition, ProposeError};
+use cluster_base::{Offset, PartitionId, Term};
+use hourmark_model::format::{CheckpointAnswer, OpenSelection, OpenWindows};
+use ractor::RpcReplyPort;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Reads that may wait for one aggregator at a time. Further ones are refused and may be retried.
+pub const READS_WAITING_MAX: usize = 4096;
+
+/// To the node's supervisor.
+#[derive(Debug)]
+pub enum NodeMessage {
+    /// The partitions this node leads now, each with the term. Sent when that changes.
+    Leaderships(BTreeMap<PartitionId, Term>),
+    /// Time to look again for partitions that are led here but were not found. At most one under way.
+    Retry,
+}
+
+/// To a partition's supervisor.
+pub enum PartitionMessage {
+    /// This node leads the partition, or (`None`) does not. Sent whenever the leadership of any partition changes.
+    Lead(Option<Leading>),
+    /// Time to start an aggregator after one died. At most one under way.
+    Restart(Term),
+    /// Time to check that the aggregator makes progress.
+    Check,
+}
+
+/// A partition that this node leads.
+#[derive(Clone)]
+pub struct Leading {
+    /// The term it leads in.
+    pub term: Term,
+    /// Log and state of the local replica. A partition that was removed from this node and came back has a new one.
+    pub partition: Arc<dyn Partition>,
+}
+
+/// To an aggregator.
+#[derive(Debug)]
+pub enum AggregatorMessage {
+    /// New entries may have been applied: pull them.
+    Wake,
+    /// Time to check whether a checkpoint is due.
+    Tick,
+    /// The log has answered the proposed checkpoint.
+    CheckpointDone(Result<CheckpointAnswer, ProposeError>),
+    /// Reads open windows.
+    Read(Read),
+    /// A read was refused, because it would have waited too long.
+    ReadRefused,
+}
+
+/// A read of open windows, answered once the aggregator has folded everything up to `after`.
+#[derive(Debug)]
+pub struct Read {
+    /// The offset that must have been folded; `None` to be answered at once.
+    pub after: Option<Offset>,
+    /// Which windows.
+    pub selection: OpenSelection,
+    /// Where the answer goes.
+    pub reply: RpcReplyPort<OpenWindows>,
+}

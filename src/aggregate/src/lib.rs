@@ -1,0 +1,129 @@
+//! On a partition's leader: folds committed events into open windows, and carries these into the stored rollups by checkpoints.
+//!
+//! ```text
+//!   leaderships ──▶ NodeSupervisor            one per node
+//!                      └─ PartitionSupervisor  one per partition that is or was led here: restarts, quarantine, stalls
+//!                            └─ Aggregator     while leading, bound to the term; pulls the log, proposes checkpoints
+//! ```
+//!
+//! Three rules make every entry count exactly once:
+//! - The stored rollups hold every entry up to `consumed`.
+//! - A checkpoint adds the entries after its `base`, up to and including `through`. It is applied only if `base` is `consumed`, so of
+//!   two aggregators that compete (that of an old term, or one that was restarted) only one adds them.
+//! - What no checkpoint has added yet is read from the log again, which keeps everything after `consumed`.
+
+mod actors;
+mod partition;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod windows;
+
+pub use partition::{FindPartition, Partition, ProposeError};
+pub use settings::Settings;
+pub use windows::watermark::Watermark;
+pub use windows::window_table::WindowTable;
+
+use actors::messages::{AggregatorMessage, NodeMessage, Read};
+use actors::node_supervisor::{NodeArguments, NodeSupervisor};
+use actors::registry::Registry;
+use cluster_base::environment::Environment;
+use cluster_base::{Offset, PartitionId, Term};
+use hourmark_metrics::AggregateMetrics;
+use hourmark_model::format::{OpenSelection, OpenWindows};
+use ractor::{Actor, ActorRef};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The aggregation of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct Aggregation {
+    supervisor: ActorRef<NodeMessage>,
+    registry: Registry,
+}
+
+/// Why a read of open windows has no answer. Always worth another try.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    /// No aggregator of that partition runs here at the moment.
+    #[error("no aggregator of the partition runs on this node")]
+    NotAggregating,
+    /// The aggregator did not fold far enough in time, ended meanwhile, or has too many reads waiting.
+    #[error("the aggregator did not answer in time")]
+    NoAnswer,
+    /// The aggregator would need about this long to fold far enough, which is beyond the deadline.
+    #[error("the aggregator is {0:?} behind")]
+    Behind(Duration),
+}
+
+impl Aggregation {
+    /// Starts the supervisors; they follow `leaderships` from now on.
+    pub async fn start(
+        environment: Environment,
+        settings: Settings,
+        metrics: AggregateMetrics,
+        partitions: FindPartition,
+        mut leaderships: watch::Receiver<BTreeMap<PartitionId, Term>>,
+    ) -> Result<Aggregation, ractor::SpawnErr> {
+        let registry = Registry::default();
+        let arguments = NodeArguments {
+            partitions,
+            settings,
+            registry: registry.clone(),
+            environment: environment.clone(),
+            metrics,
+        };
+        let (supervisor, _) = Actor::spawn(None, NodeSupervisor, arguments).await?;
+        let receiver = supervisor.clone();
+        environment.tasks.spawn("leaderships to aggregation", async move {
+            loop {
+                let current = leaderships.borrow_and_update().clone();
+                if receiver.cast(NodeMessage::Leaderships(current)).is_err() || leaderships.changed().await.is_err() {
+                    return;
+                }
+            }
+        });
+        Ok(Aggregation { supervisor, registry })
+    }
+
+    /// Waits until everything up to `after` has been folded, and returns what is not in the stored rollups yet.
+    pub async fn open_windows(
+        &self,
+        partition: PartitionId,
+        after: Option<Offset>,
+        selection: OpenSelection,
+        deadline: Instant,
+    ) -> Result<OpenWindows, ReadError> {
+        let running = self.registry.get(partition).ok_or(ReadError::NotAggregating)?;
+        let _permit = running.reads.try_acquire().map_err(|_| ReadError::NoAnswer)?;
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        if let Some(time) = after.and_then(|after| running.progress.time_to_fold(after)).filter(|time| *time > timeout)
+        {
+            // So that the log waits for the aggregator from now on, and a later read can be answered.
+            let _ = running.aggregator.cast(AggregatorMessage::ReadRefused);
+            return Err(ReadError::Behind(time));
+        }
+        let asked =
+            running.aggregator.call(|reply| AggregatorMessage::Read(Read { after, selection, reply }), Some(timeout));
+        match asked.await {
+            Ok(ractor::rpc::CallResult::Success(windows)) => Ok(windows),
+            _ => Err(ReadError::NoAnswer),
+        }
+    }
+
+    /// Asks the partition's aggregator, if one runs here, to checkpoint soon what it has folded, even if that holds no events:
+    /// the log can be purged only up to a checkpoint. Cheap, may be called often.
+    pub fn request_checkpoint(&self, partition: PartitionId) {
+        if let Some(running) = self.registry.get(partition) {
+            running.progress.want_checkpoint();
+        }
+    }
+
+    /// Stops all actors, in order of partition, and waits for their end.
+    pub async fn shutdown(&self) {
+        // An error means that it has ended already.
+        let _ = self.supervisor.stop_and_wait(None, None).await;
+    }
+}

@@ -1,0 +1,78 @@
+//! What aggregation needs of a partition's log and replicated state.
+//!
+//! `src/node` implements it with `cluster_base::Replica` and the stored rollups, the tests with a log in memory.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
+use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use std::io;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A partition's log and replicated state on the node that leads it.
+#[async_trait]
+pub trait Partition: Send + Sync + 'static {
+    /// The offset up to which this replica has applied, `None` before the first entry.
+    fn applied(&self) -> watch::Receiver<Option<Offset>>;
+
+    /// Applied entries from `from` on: about `bytes_max` bytes at most, but at least one entry if there is any.
+    async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>>;
+
+    /// Makes new entries wait while the log is far ahead of `folded`.
+    fn bound_lag(&self, folded: ReaderPosition);
+
+    /// The largest entry that the log takes, in bytes.
+    fn entry_bytes_max(&self) -> usize;
+
+    /// Checks that the state would accept this checkpoint now; the error says why not. To be called before each proposal, because
+    /// a committed checkpoint that builds on `consumed` but miscounts its events stops every replica.
+    fn check(&self, checkpoint: &Checkpoint) -> Result<(), String>;
+
+    /// Proposes a checkpoint entry in `term`, waits until it is applied here, and returns the outcome.
+    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError>;
+
+    /// The offset and the watermark that applied checkpoints have reached.
+    fn consumed(&self) -> Consumed;
+
+    /// The last expiry that they have carried out.
+    fn expiry(&self) -> Expiry {
+        Expiry::default()
+    }
+
+    /// The window that the cluster's settings ask for now.
+    fn window(&self) -> Window {
+        Window::Hour
+    }
+
+    /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the
+    /// disk.
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours>;
+
+    /// Whether that may block for milliseconds now.
+    fn store_may_wait(&self) -> bool {
+        false
+    }
+
+    /// Which parts of the entry at `offset` count; `None` if the entry does not lie between `consumed` and `applied`.
+    fn acceptance(&self, offset: Offset) -> Option<Acceptance>;
+}
+
+/// Why a proposed checkpoint has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProposeError {
+    /// It can never be applied: it does not match the log's entries, or is larger than an entry may be. Nothing was appended.
+    #[error("the checkpoint does not fit: {0}")]
+    Unfit(String),
+    /// It was not appended, for example because the disk is full. The same bytes may be proposed again.
+    #[error("the checkpoint was not appended: {0}")]
+    NotAppended(String),
+    /// It may have been appended, or may still be.
+    #[error("the outcome of the proposal is unknown: {0}")]
+    Unknown(String),
+}
+
+/// Finds a partition that this node leads; `None` while its replica is not open.
+pub type FindPartition = Arc<dyn Fn(PartitionId) -> Option<Arc<dyn Partition>> + Send + Sync>;

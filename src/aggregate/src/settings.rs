@@ -1,0 +1,54 @@
+//! Limits and intervals of aggregation.
+
+use hourmark_model::domain::SketchConfig;
+use std::time::Duration;
+
+/// Limits and intervals of aggregation.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// How sketches divide values into bins. Fixed when the cluster is created.
+    pub sketch: SketchConfig,
+    /// Allowed lateness: how long after its end a window stays unsealed, in ms of event time.
+    pub lateness_ms: u64,
+    /// How often a partition with new events is checkpointed. With very many apps the interval is up to three times as long.
+    pub checkpoint_interval: Duration,
+    /// A checkpoint is made earlier once its deltas take about this many bytes. In memory, pending events take up to eight times
+    /// as much, in each of two tables. Checkpoints of twice the size were no faster.
+    pub checkpoint_bytes: usize,
+    /// Bytes of entries that are folded before other messages are handled.
+    pub pull_bytes: usize,
+    /// How long the log may take to answer a proposed checkpoint. After that the aggregator ends, and another one folds the same events
+    /// again: so this is far above what a node takes that gets hardly any processor time.
+    pub propose_timeout: Duration,
+    /// How often the aggregator checks whether a checkpoint is due.
+    pub tick: Duration,
+    /// After this long without events, windows are sealed by the wall clock.
+    pub idle_after: Duration,
+    /// How often the supervisor checks that its aggregator makes progress.
+    pub check_interval: Duration,
+    /// An aggregator that has made no progress for this long although entries wait is replaced.
+    pub stall_after: Duration,
+}
+
+impl Settings {
+    /// Settings from those of the cluster; all others have their defaults.
+    pub fn new(sketch: SketchConfig, lateness: Duration, checkpoint_interval: Duration) -> Settings {
+        Settings {
+            sketch,
+            lateness_ms: u64::try_from(lateness.as_millis()).unwrap_or(u64::MAX),
+            checkpoint_interval,
+            checkpoint_bytes: 5 << 20,
+            pull_bytes: 1 << 20,
+            propose_timeout: Duration::from_secs(600),
+            tick: (checkpoint_interval / 4).max(Duration::from_millis(10)),
+            idle_after: Duration::from_secs(60),
+            check_interval: Duration::from_secs(5),
+            stall_after: Duration::from_secs(30),
+        }
+    }
+
+    /// The same with smaller checkpoints, if one of each partition would take more than `bytes` together.
+    pub fn within(self, bytes: usize, partitions: usize) -> Settings {
+        Settings { checkpoint_bytes: (bytes / partitions.max(1)).clamp(self.pull_bytes, self.checkpoint_bytes), ..self }
+    }
+}

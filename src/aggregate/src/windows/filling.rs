@@ -1,0 +1,171 @@
+//! The table that an aggregator is filling, and how log entries are folded into it.
+
+use super::erasures::Erasures;
+use super::imports::Imports;
+use super::watermark::Watermark;
+use super::window_table::{EarlierHours, History, WindowTable};
+use crate::actors::arguments::Arguments;
+use bytes::Bytes;
+use cluster_base::history::{self, Observation};
+use cluster_base::{Committed, HISTORY, Offset, Payload};
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::format;
+use hourmark_model::format::{CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined};
+use std::collections::VecDeque;
+
+/// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.
+const CHECKPOINT_HEAD_BYTES: usize = 256;
+
+/// Another aggregator's checkpoint already covers an entry that was to be folded: this aggregator has to start again from
+/// `consumed`.
+#[derive(Debug, thiserror::Error)]
+#[error("a checkpoint of another aggregator was applied")]
+pub struct Overtaken;
+
+/// The table that is being filled, and how far the log has been folded.
+#[derive(Debug)]
+pub struct Filling {
+    /// Deltas of the entries since the last checkpoint.
+    pub table: WindowTable,
+    /// Event time reached.
+    pub watermark: Watermark,
+    /// The last entry that was folded.
+    pub folded: Option<Offset>,
+    /// Which old events are not late.
+    pub imports: Imports,
+    /// What commands mean for reads of the table.
+    pub erasures: Erasures,
+}
+
+impl Filling {
+    /// Takes everything, to fold on another thread, and leaves an empty table.
+    pub fn take(&mut self) -> Filling {
+        Filling {
+            table: std::mem::take(&mut self.table),
+            imports: std::mem::take(&mut self.imports),
+            erasures: self.erasures.clone(),
+            ..*self
+        }
+    }
+
+    /// Folds entries from the front of the queue until it is empty or the table has no room for the next one. `under_way`: the
+    /// table before this one, if it may not be in the stored rollups yet.
+    pub fn fold(
+        &mut self,
+        entries: &mut VecDeque<Committed>,
+        under_way: Option<&WindowTable>,
+        arguments: &Arguments,
+    ) -> Result<(), Overtaken> {
+        let earlier = |app: &AppId, hour: Hour| {
+            // If the store cannot be read, the event is late. It is counted either way.
+            let stored = arguments.progress.reading_store(|| arguments.partition.stored_hours_near(app, hour));
+            let mut filled = stored.unwrap_or_else(|_| FilledHours { span: hour..Hour(hour.0 + 1), hours: vec![hour] });
+            filled.hours.extend(under_way.into_iter().flat_map(|table| table.filled_hours(app)));
+            filled
+        };
+        self.table.set_window(arguments.partition.window());
+        while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
+            let offset = entry.position.offset;
+            assert_eq!(offset, self.folded.map_or(Offset(0), Offset::next), "entries are folded in order, each once");
+            if let Payload::Data(payload) = entry.payload {
+                self.fold_one(offset, payload, &earlier, arguments)?;
+            }
+            self.folded = Some(offset);
+        }
+        Ok(())
+    }
+
+    /// Whether the table, with this entry folded into it, still fits into one checkpoint that the log accepts.
+    ///
+    /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes. A
+    /// checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
+    /// Only an empty one accepts a command, which has to find all events before it in the stored rollups.
+    pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
+        let Payload::Data(payload) = &entry.payload else { return true };
+        let bytes = self.table.bytes();
+        let is_full = bytes >= arguments.settings.checkpoint_bytes;
+        let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
+        let bytes_then = CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len();
+        let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
+        let is_new_command = Entry::is_command(payload) && counts();
+        self.table.is_empty() || (!is_full && !is_new_command && bytes_then <= arguments.partition.entry_bytes_max())
+    }
+
+    /// Folds one entry. Sets it aside if it cannot be read, or if aggregators died folding it.
+    fn fold_one(
+        &mut self,
+        offset: Offset,
+        payload: Bytes,
+        earlier: &EarlierHours<'_>,
+        arguments: &Arguments,
+    ) -> Result<(), Overtaken> {
+        let read = match EntryBody::decode(&payload) {
+            Ok(EntryBody::Events(events)) => Ok(Some(events)),
+            Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
+            Ok(EntryBody::Command(entry)) => {
+                if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
+                    self.erasures.begin_with(&entry.command);
+                }
+                self.table.pass_command();
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        };
+        let events = match read {
+            Ok(Some(events)) => events,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                self.quarantine(offset, 0, &error.to_string(), payload);
+                return Ok(());
+            }
+        };
+        if arguments.poisoned.contains(&offset) {
+            self.quarantine(offset, events.events(), "folding it ended the aggregator again and again", payload);
+            return Ok(());
+        }
+        if let Err(error) = self.fold_events(offset, &payload, &events, earlier, arguments)? {
+            self.quarantine(offset, events.events(), &error.to_string(), payload);
+        }
+        Ok(())
+    }
+
+    /// Folds the parts of an entry that count. `progress` names the entry meanwhile; after a panic the supervisor reads it there.
+    fn fold_events(
+        &mut self,
+        offset: Offset,
+        payload: &[u8],
+        events: &EventsEntry,
+        earlier: &EarlierHours<'_>,
+        arguments: &Arguments,
+    ) -> Result<Result<(), format::Error>, Overtaken> {
+        arguments.progress.folding(offset);
+        tracing::debug!(target: HISTORY, offset = offset.0, hash = crc32c::crc32c(payload), "folding");
+        if history::is_observed() {
+            history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
+        }
+        let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);
+        let history = History { imports: &mut self.imports, earlier };
+        let folded = acceptance.map(|acceptance| {
+            self.table.fold_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
+        });
+        arguments.progress.not_folding();
+        folded
+    }
+
+    fn quarantine(&mut self, offset: Offset, events: u64, reason: &str, payload: Bytes) {
+        tracing::error!(%offset, events, reason, "entry quarantined");
+        history::record(Observation::EntryQuarantined { offset });
+        self.table.quarantine(Quarantined { offset: offset.0, events, reason: reason.to_owned(), payload });
+    }
+}
+
+/// Checks that a checkpoint can be read. The deltas of one that `consumed` has reached are left out: they were read when it was applied,
+/// or never will be.
+fn check(checkpoint: &[u8], consumed: Option<Offset>) -> Result<(), format::Error> {
+    let mut reader = CheckpointReader::new(checkpoint)?;
+    if consumed < Some(Offset(reader.head().through)) {
+        while reader.next_delta()?.is_some() {}
+        reader.finish()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! Tells imported history from late events. Pure.
+//!
+//! A late event corrects an hour that readers took for complete. History corrects nothing: it fills hours that had no events. So
+//! when an app gets events that are more than a day late, the hours around them are looked up. Those that have no events yet are the
+//! import's *gaps*, and what it then puts into them is not late.
+//!
+//! Only the leader knows this, and only in memory. Its checkpoints carry the result, so replicas agree. A new leader finds the
+//! hours that were half imported filled, and calls the rest of their events late.
+
+use super::hour_set::HourSet;
+use hourmark_model::domain::{AppId, Hour, ProducerId};
+use hourmark_model::format::{FilledHours, Part};
+use std::collections::BTreeMap;
+
+/// Events of hours that were sealed less long ago begin no import: their sender was held up, and readers should notice.
+const HISTORY_AFTER_HOURS: u64 = 24;
+/// An app's import is over when it has had no old event for this long, by the stamps in the log.
+const IDLE_MS: u64 = 60_000;
+/// A request with this many events for the partition continues an import, whoever sends it. A smaller one does so only if it is of
+/// the producer that began the import.
+const BULK_EVENTS: u32 = 64;
+/// Imports look nothing more up while they remember this many runs of hours together, in some 32 MB. Old events elsewhere are late.
+const RUNS_MAX: usize = 1 << 21;
+/// Most apps whose import is remembered, in some 25 MB. Old events of further ones are late.
+const APPS_MAX: usize = 1 << 17;
+
+/// The imports that are under way.
+#[derive(Debug, Default)]
+pub struct Imports {
+    apps: BTreeMap<AppId, Import>,
+    /// The import that consists of the last request alone, if that came beside another one of its app.
+    alone: Import,
+    /// The runs of hours that `apps` remember.
+    runs: usize,
+    /// When those that are over were last forgotten.
+    swept_ms: u64,
+}
+
+#[derive(Debug, Default)]
+struct Import {
+    producer: Option<ProducerId>,
+    last_ms: u64,
+    /// The hours that were looked up. Each is looked up once, before the import itself fills it.
+    known: HourSet,
+    /// Those of them that had no events.
+    gaps: HourSet,
+}
+
+/// The request that events came with.
+#[derive(Clone, Copy)]
+pub struct Arrival<'a> {
+    /// Its part of the entry.
+    pub part: &'a Part,
+    /// The entry's stamp.
+    pub stamp_ms: u64,
+    /// Hours before this one were sealed when the entry came.
+    pub sealed_hours: u64,
+}
+
+impl Imports {
+    /// The hours in which a request's events of one app are not late, although they are sealed. `hours`: those of the events.
+    /// `filled` says which hours of the app have events, around an hour.
+    pub fn gaps(
+        &mut self,
+        name: &str,
+        hours: impl Iterator<Item = Hour>,
+        arrival: Arrival<'_>,
+        filled: impl Fn(&AppId, Hour) -> FilledHours,
+    ) -> Option<&HourSet> {
+        let Arrival { part, stamp_ms, sealed_hours } = arrival;
+        let mut old = hours.filter(|hour| u64::from(hour.0) + HISTORY_AFTER_HOURS < sealed_hours).peekable();
+        let has_old = old.peek().is_some();
+        if !has_old && self.apps.is_empty() {
+            return None;
+        }
+        self.sweep(stamp_ms);
+        let producer = part.identity.as_ref().map(|identity| &identity.producer);
+        let app = || AppId::new(name).expect("a checked batch holds app ids only");
+        let has_room = self.apps.len() < APPS_MAX;
+        let is_continued = |import: &Import| {
+            part.events >= BULK_EVENTS || (producer.is_some() && import.producer.as_ref() == producer)
+        };
+        let is_alone = match self.apps.get(name) {
+            Some(import) => !is_continued(import),
+            None if has_old && has_room => {
+                self.apps.insert(app(), Import { producer: producer.cloned(), ..Import::default() });
+                false
+            }
+            None => return None,
+        };
+        self.alone = Import::default();
+        let import = if is_alone { &mut self.alone } else { self.apps.get_mut(name)? };
+        let others = if is_alone { 0 } else { self.runs - import.runs() };
+        for hour in old {
+            import.last_ms = stamp_ms;
+            if !import.known.contains(hour) && others + import.runs() < RUNS_MAX {
+                import.note(filled(&app(), hour), sealed_hours);
+            }
+        }
+        if !is_alone {
+            self.runs = others + import.runs();
+        }
+        Some(&import.gaps)
+    }
+
+    /// Forgets the imports that are over, once a second at most.
+    fn sweep(&mut self, stamp_ms: u64) {
+        if stamp_ms >= self.swept_ms.saturating_add(1000) {
+            self.apps.retain(|_, import| stamp_ms.saturating_sub(import.last_ms) < IDLE_MS);
+            self.runs = self.apps.values().map(Import::runs).sum();
+            self.swept_ms = stamp_ms;
+        }
+    }
+}
+
+impl Import {
+    fn runs(&self) -> usize {
+        self.known.runs() + self.gaps.runs()
+    }
+
+    /// Notes what a lookup has found about hours that were not known yet.
+    fn note(&mut self, FilledHours { span, mut hours }: FilledHours, sealed_hours: u64) {
+        // Hours that are still open get their events in time, and what comes after that is late.
+        let span = span.start..span.end.min(Hour(u32::try_from(sealed_hours).unwrap_or(u32::MAX)));
+        hours.retain(|hour| span.contains(hour));
+        hours.sort_unstable();
+        let mut filled = HourSet::default();
+        hours.into_iter().for_each(|hour| filled.add(hour..Hour(hour.0 + 1)));
+        for unknown in self.known.missing(span.clone()) {
+            filled.missing(unknown).into_iter().for_each(|gap| self.gaps.add(gap));
+        }
+        self.known.add(span);
+    }
+}

@@ -1,0 +1,112 @@
+//! A key, and how all keys are stored in the cluster's metadata: a sealed layout (version 1, CRC32C) of a map by name in postcard.
+
+use super::quota::Quota;
+use super::scope::Scope;
+use bytes::Bytes;
+use cluster_base::SecretHash;
+use hourmark_model::format::codec;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+const VERSION: u8 = 1;
+
+/// What the secret of a key begins with.
+pub const KEY_PREFIX: &str = "hm_";
+
+/// All keys are written at each change of the metadata.
+pub const KEYS_MAX: usize = 1000;
+
+/// What a key allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Right {
+    /// Send events.
+    Write,
+    /// Ask questions; for all apps also the state and the metrics of the cluster.
+    Read,
+    /// Both, and erase; for all apps also change the cluster and its keys.
+    Admin,
+}
+
+impl fmt::Display for Right {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Right::Write => "write",
+            Right::Read => "read",
+            Right::Admin => "admin",
+        })
+    }
+}
+
+/// What a cluster knows of a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Key {
+    pub hash: SecretHash,
+    pub rights: BTreeSet<Right>,
+    pub apps: Scope,
+    /// In ms since 1970.
+    pub created_ms: u64,
+    pub expires_ms: Option<u64>,
+    pub quota: Quota,
+}
+
+/// Keys by name.
+pub type Keys = BTreeMap<String, Key>;
+
+impl Key {
+    pub fn can(&self, right: Right) -> bool {
+        self.rights.contains(&right) || self.rights.contains(&Right::Admin)
+    }
+
+    /// Whether it may do everything. Such a key closes the cluster, also after it has expired.
+    pub fn is_unlimited_admin(&self) -> bool {
+        self.can(Right::Admin) && self.apps.is_all()
+    }
+
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
+    }
+}
+
+/// Checks the name of a key. The error does not repeat it: it may be a secret that was pasted in the wrong place.
+pub fn check_name(name: &str) -> Result<(), &'static str> {
+    let is_plain = |letter: u8| letter.is_ascii_alphanumeric() || b"-_.".contains(&letter);
+    if name.starts_with(KEY_PREFIX) {
+        return Err("this looks like the secret of a key, and its name is needed");
+    }
+    match name.len() <= 64 && name.bytes().all(is_plain) && name.starts_with(char::is_alphanumeric) {
+        true => Ok(()),
+        false => Err("takes 1 to 64 letters, digits, - _ and ., with a letter or digit first"),
+    }
+}
+
+pub fn encode(keys: &Keys) -> Bytes {
+    codec::seal_value(VERSION, keys)
+}
+
+/// No bytes are no keys.
+pub fn decode(bytes: &[u8]) -> Result<Keys, codec::Error> {
+    if bytes.is_empty() { Ok(Keys::new()) } else { codec::open("keys", VERSION, bytes)?.last_value() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::format::golden;
+
+    #[test]
+    fn stored_keys_are_read_as_ever() {
+        let key = Key {
+            hash: SecretHash::of(b"secret"),
+            rights: [Right::Write, Right::Admin].into(),
+            apps: Scope::parse(&["a".into(), "b*".into()]).unwrap(),
+            created_ms: 1,
+            expires_ms: Some(2),
+            quota: Quota { events_per_second: Some(3), new_apps_per_hour: Some(4), bytes_in_flight: Some(5) },
+        };
+        let keys = Keys::from([("name".to_owned(), key)]);
+        golden::check("keys-v1", &encode(&keys));
+        assert_eq!(decode(&golden::read("keys-v1")).unwrap(), keys);
+    }
+}

@@ -1,0 +1,81 @@
+//! `hourmark apps`: lists the apps that have events.
+
+use crate::failure::Outcome;
+use crate::output;
+use crate::output::screen::Screen;
+use crate::output::table::{Column, NEEDED};
+use crate::output::times::Clock;
+use crate::output::{Format, Output, Table, as_text, json, table};
+use crate::process::tell;
+use crate::queries::client::{App, Asker, Asking};
+use crate::queries::flags::Selection;
+use hourmark_model::zone::Zone;
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+
+/// List the apps that have events, with their first and last hour
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark apps
+  hourmark apps --contains pay
+  hourmark apps --prefix shop- -o csv
+
+`hourmark top` ranks them, `hourmark query APP` shows one.")]
+pub struct Arguments {
+    /// How many apps, by name [default: all]
+    #[arg(short = 'n', long, value_name = "NUMBER")]
+    limit: Option<NonZeroUsize>,
+    /// The time zone of the table: Europe/Paris or +05:30 [default: UTC]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    tz: Option<Zone>,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    asking: Asking,
+}
+
+/// Asks and prints the answer.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    let (asker, selection) = (Asker::new(&arguments.asking)?, &arguments.selection);
+    let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
+    let (mut apps, mut cursor) = (Vec::new(), None);
+    loop {
+        let page = asker.apps(selection.prefix.as_deref(), cursor).await?;
+        apps.extend(page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id)));
+        cursor = page.next;
+        if cursor.is_none() || apps.len() >= limit {
+            break;
+        }
+    }
+    apps.truncate(limit);
+    output::print(&match arguments.output.format() {
+        Format::Json => json(&BTreeMap::from([("apps", &apps)])),
+        Format::Csv => csv(&apps),
+        Format::Table => table(&apps, &Clock::new(arguments.tz.clone()), &Screen::of_stdout()),
+    })?;
+    if apps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
+        tell(format_args!("There are no events yet. Send some:\n  {}", asker.command("send FILE")));
+    }
+    Ok(())
+}
+
+fn csv(apps: &[App]) -> String {
+    let mut table = Table::new(["app_id", "first_hour", "last_hour"]);
+    table.rows.extend(apps.iter().map(|app| vec![as_text(&app.app_id), app.first_hour.clone(), app.last_hour.clone()]));
+    table.to_csv()
+}
+
+fn table(apps: &[App], clock: &Clock, screen: &Screen) -> String {
+    let columns = [
+        Column::left("first hour", 1, apps.iter().map(|app| clock.minute(&app.first_hour))),
+        Column::left(
+            format!("last hour ({})", clock.zone()),
+            NEEDED,
+            apps.iter().map(|app| clock.minute(&app.last_hour)),
+        ),
+    ];
+    table::text(&Column::left("app", NEEDED, apps.iter().map(|app| app.app_id.clone())), &columns, screen)
+}

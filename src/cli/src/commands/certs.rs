@@ -1,0 +1,172 @@
+//! `hourmark certs`: makes a CA, and certificates for nodes and clients.
+
+use crate::failure::{Exit, Failure, Outcome};
+use crate::process::{quoted, tell};
+use cluster::environment::{Clock as _, SystemClock, WallClock};
+use cluster::tls::{self, Algorithm, Authority, Issued, Pem, Purpose, Tls};
+use hourmark_model::domain::parse_duration;
+use std::fs;
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::ops::Range;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Certificates are valid from so long ago, for machines whose clocks are behind.
+const BACKDATED: Duration = Duration::from_hours(24);
+
+/// How long a new CA is valid, and so the longest that a certificate can be.
+const AUTHORITY_VALID: Duration = Duration::from_hours(20 * 365 * 24);
+
+/// Make a CA and certificates for nodes and clients
+///
+/// Writes NAME.pem and NAME.key for each, and at the first use of a directory ca.pem and ca.key. To renew a certificate, give its name and
+/// hosts again; copy it over the old files of its node, which takes it without a restart. Every node and client needs ca.pem. Only this
+/// command needs ca.key: keep it away from the nodes.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark certs node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3
+  hourmark certs node-4=10.0.0.4,hourmark.example.com         one more, by the same CA
+  hourmark certs --client laptop                              for nodes with --tls-client-ca
+  hourmark start … --tls-cert certs/node-1.pem --tls-key certs/node-1.key --cluster-ca certs/ca.pem")]
+pub struct Arguments {
+    /// A node's name, and the host names and IP addresses that clients reach it by, besides that name and loopback
+    #[arg(value_name = "NAME[=HOST,…]", required_unless_present = "client", value_parser = node)]
+    nodes: Vec<Node>,
+    /// Also make a certificate for this client; repeat it for several
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    client: Vec<String>,
+    /// Where the files go
+    #[arg(long, value_name = "DIR", default_value = "certs", value_hint = clap::ValueHint::DirPath)]
+    dir: PathBuf,
+    /// How long the certificates are valid. Apple's systems accept no more than 825 days
+    #[arg(long, value_name = "DURATION", default_value = "730d", value_parser = validity)]
+    expires: Duration,
+}
+
+#[derive(Debug, Clone)]
+struct Node {
+    name: String,
+    hosts: Vec<String>,
+    /// Whether it was written with a `=`.
+    names_hosts: bool,
+}
+
+fn is_dns_name(text: &str) -> bool {
+    let is_label = |label: &str| {
+        let is_plain = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        is_plain && (1..64).contains(&label.len()) && !label.starts_with('-') && !label.ends_with('-')
+    };
+    let is_number = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
+    text.len() < 250 && text.split('.').all(is_label) && !text.rsplit('.').next().is_some_and(is_number)
+}
+
+fn name(text: &str) -> Result<String, String> {
+    match text.to_ascii_lowercase() {
+        name if name == "ca" || name == "localhost" => Err("that name is taken".to_owned()),
+        name if is_dns_name(&name) => Ok(name),
+        _ => Err("a name is written like a host's, such as node-1; addresses follow it: node-1=10.0.0.1".to_owned()),
+    }
+}
+
+fn node(text: &str) -> Result<Node, String> {
+    let (own, hosts) = text.split_once('=').unwrap_or((text, ""));
+    let given = hosts.split(',').filter(|host| !host.is_empty()).map(|host| host.trim_matches(['[', ']']));
+    let mut hosts: Vec<String> = Vec::new();
+    for host in given.chain(["localhost", "127.0.0.1", "::1"]) {
+        if host.parse::<IpAddr>().is_err() && !is_dns_name(host.strip_prefix("*.").unwrap_or(host)) {
+            return Err(format!("{host:?} is neither a host name nor an IP address; it takes no port"));
+        }
+        if !hosts.iter().any(|known| known == host) {
+            hosts.push(host.to_owned());
+        }
+    }
+    Ok(Node { name: name(own)?, hosts, names_hosts: text.contains('=') })
+}
+
+fn validity(text: &str) -> Result<Duration, &'static str> {
+    parse_duration(text).filter(|valid| *valid <= AUTHORITY_VALID).ok_or("write it like 90d, up to 7300d")
+}
+
+/// Makes the files.
+pub fn run(arguments: &Arguments) -> Outcome {
+    let (directory, now) = (&arguments.dir, SystemClock.since_epoch());
+    let mut names: Vec<&String> = arguments.nodes.iter().map(|node| &node.name).chain(&arguments.client).collect();
+    names.sort();
+    if let Some([name, _]) = names.array_windows().find(|[one, other]| one == other) {
+        return Err(Failure::new(Exit::Usage, format!("{name} is named twice; its hosts go together, with commas")));
+    }
+    let is_there = |name: &str| directory.join(format!("{name}.pem")).exists();
+    if let Some(Node { name, .. }) = arguments.nodes.iter().find(|node| !node.names_hosts && is_there(&node.name)) {
+        let why = "has a certificate already, and clients may need its hosts: name them again";
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("{name} {why}, like {name}=10.0.0.1, or write {name}= for none"),
+        ));
+    }
+    fs::create_dir_all(directory).map_err(|error| Failure::io(directory.display(), &error))?;
+    let authority = authority(directory, now - BACKDATED..now + AUTHORITY_VALID)?;
+    let valid = now - BACKDATED..now + arguments.expires;
+    for Node { name, hosts, .. } in &arguments.nodes {
+        save(directory, name, &authority.for_node(name, hosts, valid.clone()).map_err(unmade)?)?;
+        let file = |name: &str| quoted(&directory.join(name).to_string_lossy());
+        let (cert, key, ca) = (file(&format!("{name}.pem")), file(&format!("{name}.key")), file("ca.pem"));
+        tell(format_args!("for {name}: --tls-cert {cert} --tls-key {key} --cluster-ca {ca}"));
+    }
+    for name in &arguments.client {
+        save(directory, name, &authority.for_client(name, valid.clone()).map_err(unmade)?)?;
+        tell(format_args!("for {name}: --cert {}", quoted(&directory.join(format!("{name}.pem")).to_string_lossy())));
+    }
+    Ok(())
+}
+
+/// The CA of the directory, which is made if there is none.
+fn authority(directory: &Path, valid: Range<Duration>) -> Result<Authority, Failure> {
+    let (certificate, key) = (directory.join("ca.pem"), directory.join("ca.key"));
+    if !certificate.exists() && !key.exists() {
+        let (authority, own) = Authority::create(Algorithm::EcdsaP256, valid).map_err(unmade)?;
+        save(directory, "ca", &own)?;
+        tell(format_args!("made a CA: clients need {}; keep {} safe", certificate.display(), key.display()));
+        return Ok(authority);
+    }
+    let read = |file: &Path| {
+        let unread =
+            |error| format!("{}: {error}; the CA's two files are needed, or a --dir without both", file.display());
+        fs::read_to_string(file).map_err(|error| Failure::new(Exit::Usage, unread(error)))
+    };
+    let (trusted, secret) = (read(&certificate)?, read(&key)?);
+    let fitting = Authority::with_key(&secret).ok().filter(|authority| {
+        authority.for_node("trial", &[], valid).is_ok_and(|Issued { certificate, key }| {
+            let pem =
+                Pem { certificate: certificate.into(), key: key.reveal().into(), authority: Some(trusted.into()) };
+            Tls::new(Purpose::Nodes, &pem, &WallClock::new(SystemClock)).is_ok()
+        })
+    });
+    let why = "are not the two files of a CA that this command has made; choose another --dir";
+    fitting.ok_or_else(|| Failure::new(Exit::Usage, format!("{} and {} {why}", certificate.display(), key.display())))
+}
+
+fn save(directory: &Path, name: &str, issued: &Issued) -> Outcome {
+    for (extension, text, mode) in [("key", issued.key.reveal(), 0o600), ("pem", &issued.certificate, 0o644)] {
+        let file = directory.join(format!("{name}.{extension}"));
+        replace(&file, text, mode).map_err(|error| Failure::io(file.display(), &error))?;
+    }
+    Ok(())
+}
+
+/// A node that reads the file meanwhile finds the old text or the new one.
+fn replace(file: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let draft = file.with_added_extension("new");
+    // A leftover could have other permissions.
+    let _ = fs::remove_file(&draft);
+    let mut written = fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(&draft)?;
+    written.write_all(text.as_bytes())?;
+    written.sync_all()?;
+    fs::rename(draft, file)
+}
+
+fn unmade(error: tls::Error) -> Failure {
+    Failure::new(Exit::Failed, format!("making a certificate: {error}"))
+}

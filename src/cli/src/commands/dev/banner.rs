@@ -1,0 +1,122 @@
+//! What `hourmark dev` prints: where the cluster is, what to type next, and what to do when a node ends.
+
+use super::child::Plan;
+use super::directory::Directory;
+use crate::failure::Exit;
+use crate::process::{program, quoted};
+use cluster::environment::{SystemClock, WallClock};
+use std::process::ExitStatus;
+
+/// The text that is printed once the cluster is complete.
+pub fn text(plans: &[Plan], directory: &Directory) -> String {
+    let now = jiff::Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
+    compose(plans, &directory.sentence(), &program(), &now.to_string())
+}
+
+fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
+    let (first, last) = (&plans[0], &plans[plans.len() - 1]);
+    let addresses: String = plans.iter().map(|plan| format!("  {:<10}  {}\n", plan.name, plan.url())).collect();
+    let nodes = if plans.len() == 1 { "one node is".to_owned() } else { format!("{} nodes are", plans.len()) };
+    format!(
+        "\n{nodes} up and ready for events; {data}\n\n{addresses}  dashboard   {url}/\n\n\
+         Send an event:\n  \
+         curl -sS {url}/v1/events -H 'Content-Type: application/x-ndjson' -d '{{\"app_id\":\"checkout\",\"timestamp\":\"{now}\",\"response_time_ms\":12.75}}'\n\
+         Send a file of them:\n  {program} send events.ndjson --server {url}\n\
+         See which apps are slowest, and which got slower this week:\n  {program} top --server {url}\n  \
+         {program} top --compare week --by p95_change --server {url}\n\
+         Ask for an app's hours:\n  {program} query checkout --server {last_url}\n\
+         Look at the cluster:\n  {program} status --server {url}\n\n\
+         Ctrl-C stops all nodes.\n",
+        url = first.url(),
+        last_url = last.url(),
+    )
+}
+
+/// The text that is printed when a node ended by itself.
+pub fn death(plan: &Plan, status: ExitStatus, left: usize, all: usize) -> String {
+    let command = || {
+        let arguments: Vec<_> = plan.arguments().iter().map(|argument| quoted(argument)).collect();
+        format!("{} {}", program(), arguments.join(" "))
+    };
+    if Exit::Removed.is_of(status) {
+        let command = plan.join_port.map_or(String::new(), |_| format!(":\n  {}", command()));
+        return removal(plan) + &command;
+    }
+    let consequence = if left * 2 > all {
+        format!("the cluster goes on with {left} of {all}")
+    } else {
+        format!("{left} of {all} are left: no majority, writes wait until one is back")
+    };
+    format!("{} ended ({status}); {consequence}. Bring it back:\n  {}", plan.name, command())
+}
+
+/// What to do about a removed node. (An empty directory for the first node would create another cluster.)
+pub fn removal(plan: &Plan) -> String {
+    let (name, directory) = (&plan.name, plan.data_dir.display());
+    let advice = match plan.join_port {
+        Some(_) => format!("delete {directory} to start a new node in its place"),
+        None => {
+            "without it, run the other nodes with `hourmark start`, or a new cluster with another --data-dir".into()
+        }
+    };
+    format!("{name} was removed from the cluster: {advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt as _;
+
+    fn plan(number: u16) -> Plan {
+        Plan {
+            name: format!("node-{number}"),
+            http_port: 3590 + 10 * number,
+            join_port: (number > 1).then_some(3601),
+            data_dir: format!("/tmp/a b/node-{number}").into(),
+            flags: vec!["--max-future".into(), "off".into()],
+            is_verbose: false,
+        }
+    }
+
+    #[test]
+    fn the_banner_holds_addresses_and_commands_to_paste() {
+        let text =
+            compose(&[plan(1), plan(2)], "data in d, kept", "target/release/hourmark", "2026-11-22T20:15:03.123Z");
+        for part in [
+            "2 nodes are up",
+            "node-1      http://127.0.0.1:3600\n",
+            "node-2      http://127.0.0.1:3610\n",
+            "dashboard   http://127.0.0.1:3600/\n",
+            r#"-d '{"app_id":"checkout","timestamp":"2026-11-22T20:15:03.123Z","response_time_ms":12.75}'"#,
+            "target/release/hourmark top --server http://127.0.0.1:3600\n",
+            "target/release/hourmark query checkout --server http://127.0.0.1:3610\n",
+        ] {
+            assert!(text.contains(part), "{part} is missing in:\n{text}");
+        }
+    }
+
+    #[test]
+    fn a_death_tells_the_consequence_and_the_way_back() {
+        let killed = ExitStatus::from_raw(9);
+        let text = death(&plan(2), killed, 2, 3);
+        assert!(text.contains("node-2 ended (signal: 9 (SIGKILL)); the cluster goes on with 2 of 3"), "{text}");
+        assert!(text.ends_with(
+            " start --data-dir '/tmp/a b/node-2' --http-addr 127.0.0.1:3610 --cluster-addr 127.0.0.1:3611 --node-name node-2 \
+             --join 127.0.0.1:3601 --max-future off"
+        ));
+        assert!(death(&plan(2), killed, 1, 3).contains("no majority"));
+    }
+
+    #[test]
+    fn a_removed_node_is_not_brought_back_but_followed_by_a_new_one() {
+        let removed = ExitStatus::from_raw(5 << 8);
+        let text = death(&plan(2), removed, 2, 3);
+        assert!(text.contains("delete /tmp/a b/node-2 to start a new node in its place:\n"), "{text}");
+        assert!(text.contains("--join 127.0.0.1:3601") && !text.contains("Bring it back"), "{text}");
+        let text = death(&plan(1), removed, 2, 3);
+        assert!(
+            !text.contains("delete") && !text.contains("--data-dir '"),
+            "an empty first node founds a cluster: {text}"
+        );
+    }
+}

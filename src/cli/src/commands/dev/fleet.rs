@@ -1,0 +1,224 @@
+//! A cluster of node processes on this machine: starts, watches and stops them.
+
+use super::banner;
+use super::child::{Child, Plan, Share};
+use crate::cluster_view;
+use crate::cluster_view::ClusterView;
+use crate::failure::{Exit, Failure};
+use crate::process::{cores, tell};
+use crate::signals::Signals;
+use cluster::environment::{Tasks, ThreadPool};
+use futures::future::join_all;
+use hourmark_client::{Client, Error};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a node may take to shut down before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often to ask whether the cluster is complete.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a node that the user may have started again can take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// How often to print what the cluster still lacks.
+const EXPLAIN_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long to wait until leaders are spread over the nodes; the product moves them every two seconds.
+const EVEN_MAX: Duration = Duration::from_secs(15);
+
+/// A cluster of node processes.
+pub struct Fleet {
+    signals: Signals,
+    tasks: Tasks,
+    children: Vec<Child>,
+    client: Client,
+}
+
+/// What interrupts the wait for a cluster.
+#[derive(Debug)]
+pub enum Event {
+    /// The user wants the command to end.
+    Signal,
+    /// The child process with this index has ended.
+    Death(usize),
+}
+
+impl Fleet {
+    /// Prepares a cluster without starting it. Fails if a port is in use.
+    pub fn new(plans: &[Plan]) -> Result<Fleet, Failure> {
+        for plan in plans {
+            plan.check_ports()?;
+        }
+        Ok(Fleet {
+            signals: Signals::with_hangup()?,
+            tasks: Tasks::new(Arc::new(ThreadPool::default())),
+            children: Vec::new(),
+            client: Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?,
+        })
+    }
+
+    /// How many nodes have been started and not removed.
+    pub fn running(&self) -> usize {
+        self.children.len()
+    }
+
+    /// How many of the planned nodes run, including those that the user started again by hand.
+    pub async fn present(&self, plans: &[Plan]) -> usize {
+        let is_there = plans.iter().map(|plan| async move {
+            let is_ours = self.children.iter().any(|child| child.plan.name == plan.name && child.is_running());
+            is_ours || answers(plan).await
+        });
+        join_all(is_there).await.into_iter().filter(|is_there| *is_there).count()
+    }
+
+    /// Process ids of the nodes, in the order of their plans.
+    pub fn process_ids(&self) -> Vec<u32> {
+        self.children.iter().map(Child::process_id).collect()
+    }
+
+    /// Removes a node that has ended.
+    pub fn remove(&mut self, dead: usize) -> Child {
+        self.children.remove(dead)
+    }
+
+    /// Starts the nodes and waits until the cluster is complete; returns false if a signal came first.
+    pub async fn start(&mut self, plans: &[Plan], is_fresh: bool) -> Result<bool, Failure> {
+        let nodes = plans.len();
+        Ok(self.start_nodes(plans, is_fresh).await?
+            && self.wait_until("whole", Duration::MAX, |view| cluster_view::missing(view, nodes)).await?)
+    }
+
+    /// Waits up to [`EVEN_MAX`] until leaders are spread over the nodes; returns false if a signal came first.
+    pub async fn become_even(&mut self) -> Result<bool, Failure> {
+        self.wait_until("even", EVEN_MAX, cluster_view::uneven).await
+    }
+
+    /// Starts the nodes; returns false if a signal came first. In a new directory the others can join only when the first
+    /// one serves; in a used one no node serves before a majority runs.
+    async fn start_nodes(&mut self, plans: &[Plan], is_fresh: bool) -> Result<bool, Failure> {
+        let share = Share::of(cores(), plans.len());
+        for (index, plan) in plans.iter().enumerate() {
+            self.children.push(Child::spawn(plan, share, &self.tasks)?);
+            if index > 0 || !is_fresh {
+                continue;
+            }
+            let mut ready = self.children[0].ready();
+            let event = tokio::select! {
+                Ok(_) = ready.wait_for(|is_ready| *is_ready) => continue,
+                event = self.event() => event,
+            };
+            return self.early_end(event);
+        }
+        Ok(true)
+    }
+
+    /// Waits until `missing` returns `None`, for up to `timeout`; returns false if a signal came first.
+    async fn wait_until(
+        &mut self,
+        wanted: &str,
+        timeout: Duration,
+        missing: impl Fn(&ClusterView) -> Option<String>,
+    ) -> Result<bool, Failure> {
+        let begun = Instant::now();
+        let mut explain_after = EXPLAIN_INTERVAL;
+        loop {
+            let view = tokio::select! {
+                view = cluster_view::ask(&self.client, Duration::from_secs(2)) => view,
+                event = next_event(&mut self.signals, &self.children) => return self.early_end(event),
+            };
+            let missing = match view {
+                Ok(view) => match missing(&view) {
+                    None => return Ok(true),
+                    Some(missing) => missing,
+                },
+                Err(error) => error.to_string(),
+            };
+            if begun.elapsed() >= timeout {
+                return Ok(true);
+            }
+            if begun.elapsed() >= explain_after {
+                tell(format_args!("still waiting for the cluster to become {wanted}: {missing}"));
+                explain_after += EXPLAIN_INTERVAL;
+            }
+            tokio::select! {
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
+                event = self.event() => return self.early_end(event),
+            }
+        }
+    }
+
+    /// What it means if a signal comes or a node ends before the cluster is complete.
+    fn early_end(&self, event: Event) -> Result<bool, Failure> {
+        let Event::Death(dead) = event else { return Ok(false) };
+        let child = &self.children[dead];
+        let (name, status) = (&child.plan.name, child.ended());
+        let exit = if Exit::Usage.is_of(status) { Exit::Usage } else { Exit::Failed };
+        let message = if Exit::Removed.is_of(status) {
+            banner::removal(&child.plan)
+        } else {
+            format!("{name} ended before the cluster was whole ({status}); see its lines above")
+        };
+        Err(Failure::new(exit, message))
+    }
+
+    /// Waits until a signal comes or a node ends.
+    pub async fn event(&mut self) -> Event {
+        next_event(&mut self.signals, &self.children).await
+    }
+
+    /// Shuts all nodes down. Kills those that take too long, or all when a second signal comes.
+    pub async fn stop(&mut self) {
+        self.children.retain(Child::is_running);
+        if self.children.is_empty() {
+            return;
+        }
+        tell(format_args!("stopping {} nodes; a second Ctrl-C stops them at once", self.children.len()));
+        for child in &mut self.children {
+            child.ask_to_stop();
+        }
+        let all_ended = join_all(self.children.iter().map(Child::wait));
+        tokio::select! {
+            _ = all_ended => return,
+            () = tokio::time::sleep(STOP_TIMEOUT) => tell(format_args!("nodes still run after {} s: killing them", STOP_TIMEOUT.as_secs())),
+            () = self.signals.next() => {}
+        }
+        self.kill().await;
+    }
+
+    /// Kills all nodes, for a cluster whose data is not needed.
+    pub async fn kill(&mut self) {
+        for child in &mut self.children {
+            child.kill();
+        }
+        join_all(self.children.iter().map(Child::wait)).await;
+    }
+}
+
+/// Whether something answers at this node's address.
+async fn answers(plan: &Plan) -> bool {
+    let Ok(client) = Client::new(&[plan.url()]) else { return false };
+    match cluster_view::ask(&client, ANSWER_TIMEOUT).await {
+        Err(Error::Unavailable { was_reached, .. }) => was_reached,
+        _ => true,
+    }
+}
+
+async fn next_event(signals: &mut Signals, children: &[Child]) -> Event {
+    if children.is_empty() {
+        signals.next().await;
+        return Event::Signal;
+    }
+    let deaths = children.iter().enumerate().map(|(index, child)| {
+        Box::pin(async move {
+            child.wait().await;
+            index
+        })
+    });
+    tokio::select! {
+        () = signals.next() => Event::Signal,
+        (dead, _, _) = futures::future::select_all(deaths) => Event::Death(dead),
+    }
+}

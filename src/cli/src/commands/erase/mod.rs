@@ -1,0 +1,186 @@
+//! `hourmark erase`: removes apps, or some of their hours, for good.
+
+mod file;
+
+use super::send::Fields;
+use crate::confirm::{Confirmation, new_key, tell_outcome, tell_pending};
+use crate::connection::Connection;
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output;
+use crate::output::{Format, Output, Table, json};
+use crate::process::tell;
+use clap::ArgGroup;
+use file::FileHours;
+use hourmark_api::{AppRange, EraseAnswer, EraseRequest};
+use hourmark_client::{Client, Method, encode, join_tokens};
+use std::path::PathBuf;
+
+/// Apps that are listed before the question.
+const NAMED_MAX: usize = 20;
+
+/// Erase apps, or some of their hours, for good
+///
+/// Shows what would go, and asks. All events that were acked before go, on every replica; events that are sent afterwards count as
+/// usual. Only whole UTC hours can be erased. Exit code 3: there was nothing to erase.
+#[derive(Debug, clap::Args)]
+#[command(group = ArgGroup::new("apps").required(true), after_help = "\
+Examples:
+  hourmark erase chekout                          an app that was misspelt
+  hourmark erase checkout --from 2026-11-22T20 --to 2026-11-22T22
+  hourmark erase --prefix acme- --yes             a customer who leaves
+  hourmark erase --all --to 1971-01-01            events whose clock was in seconds
+  hourmark erase --file events.ndjson             take an import back")]
+pub struct Arguments {
+    /// The app
+    #[arg(group = "apps")]
+    app: Option<String>,
+    /// All apps whose names begin so
+    #[arg(long, group = "apps")]
+    prefix: Option<String>,
+    /// All apps
+    #[arg(long, group = "apps")]
+    all: bool,
+    /// The hours in which this file has events, app by app; - is stdin
+    #[arg(long, group = "apps", conflicts_with_all = ["from", "to"], value_hint = clap::ValueHint::FilePath)]
+    file: Option<PathBuf>,
+    /// With --file: also if these hours have more or fewer events than the file
+    #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
+    force: bool,
+    /// With --file: how many of its events counted, if some were refused for their time; send says so [default: all]
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
+    events: Option<u64>,
+    /// The start of the first hour: 2026-11-22, 2026-11-22T20 or RFC 3339 [default: the beginning]
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// The end of the last hour [default: the end]
+    #[arg(long, value_name = "TIME")]
+    to: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    fields: Fields,
+}
+
+/// One request for what is to go.
+enum Request {
+    Ranges(EraseRequest),
+    /// The query string that selects apps by prefix.
+    Apps(String),
+}
+
+/// Counts, asks, erases, and prints how much went.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
+    let (requests, file_events) = arguments.requests()?;
+    let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
+    if confirmation.dry_run || !confirmation.yes || expected.is_some() {
+        let found = send(&client, &requests, true, confirmation).await?;
+        if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
+            return Err(Failure::new(Exit::Failed, not_the_files(events, found.events)));
+        }
+        arguments.name_apps(&client).await?;
+        if confirmation.dry_run || found.events == 0 {
+            return arguments.show(&EraseAnswer { dry_run: confirmation.dry_run, ..found });
+        }
+        confirmation.ask(&found)?;
+    }
+    arguments.show(&send(&client, &requests, false, confirmation).await?)?;
+    if arguments.file.is_some() {
+        tell("To count the same file anew, send it with --again.");
+    }
+    Ok(())
+}
+
+fn not_the_files(file: u64, found: u64) -> String {
+    format!(
+        "nothing was erased: {file} events of the file were expected, but its hours have {found}. Another number of its lines \
+         counted (--events says how many), it was counted twice, \
+         or others have sent events for the same apps and hours, which cannot be told from its own. --force erases all {found}"
+    )
+}
+
+impl Arguments {
+    /// The requests, and how many events the file has.
+    fn requests(&self) -> Result<(Vec<Request>, Option<u64>), Failure> {
+        if let Some(path) = &self.file {
+            let hours = FileHours::read(path, &self.fields)?;
+            return Ok((hours.requests().into_iter().map(Request::Ranges).collect(), Some(hours.events)));
+        }
+        if !self.fields.flags().is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("{} is for reading a --file", self.fields.flags().trim_start()),
+            ));
+        }
+        if let Some(app_id) = self.app.clone() {
+            let ranges = vec![AppRange { app_id, from: self.from.clone(), to: self.to.clone() }];
+            return Ok((vec![Request::Ranges(EraseRequest { ranges })], None));
+        }
+        let given = [("prefix", &self.prefix), ("from", &self.from), ("to", &self.to)].into_iter();
+        let given: String =
+            given.filter_map(|(name, value)| Some(format!("&{name}={}", encode(value.as_ref()?)))).collect();
+        Ok((vec![Request::Apps(format!("all={}{given}", self.all))], None))
+    }
+
+    /// Says which apps go whole, because a prefix may fit more than was meant.
+    async fn name_apps(&self, client: &Client) -> Outcome {
+        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() {
+            return Ok(());
+        }
+        let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
+        let page: serde_json::Value = client.ask(&path, self.confirmation.timeout).await?;
+        let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
+        names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
+        Ok(())
+    }
+
+    fn show(&self, answer: &EraseAnswer) -> Outcome {
+        let mut table = Table::new(["apps", "hours", "events"]);
+        table.rows.push([answer.apps, answer.hours, answer.events].map(|count| count.to_string()).into());
+        match self.output.format() {
+            Format::Json => output::print(&json(answer))?,
+            Format::Csv => output::print(&table.to_csv())?,
+            Format::Table => {}
+        }
+        if answer.events == 0 {
+            tell_pending(answer);
+            let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
+            let hint = if has_star { "; * is no wildcard: give --prefix what the names begin with" } else { "" };
+            return Err(Failure::new(Exit::NotFound, format!("there are no such events{hint}")));
+        }
+        tell_outcome(answer);
+        Ok(())
+    }
+}
+
+/// Sends all requests, and adds up their answers.
+async fn send(
+    client: &Client,
+    requests: &[Request],
+    dry_run: bool,
+    flags: &Confirmation,
+) -> Result<EraseAnswer, Failure> {
+    let mut all = EraseAnswer { dry_run, ..EraseAnswer::default() };
+    for (number, request) in (1..).zip(requests) {
+        if requests.len() > 1 {
+            tell(format_args!("{} part {number} of {}", if dry_run { "counting" } else { "erasing" }, requests.len()));
+        }
+        let (method, path, body) = match request {
+            Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
+            Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
+        };
+        let answer: EraseAnswer = client.change_once(method, &path, &body, &new_key(), flags.timeout).await?;
+        all.apps += answer.apps;
+        all.hours += answer.hours;
+        all.events += answer.events;
+        all.token = join_tokens([all.token.as_str(), &answer.token].into_iter());
+        all.pending_nodes.extend(answer.pending_nodes);
+    }
+    all.pending_nodes.sort_unstable();
+    all.pending_nodes.dedup();
+    Ok(all)
+}

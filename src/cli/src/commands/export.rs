@@ -1,0 +1,156 @@
+//! `hourmark export`: writes the rollups of all apps to a file, which gets its name only when it is whole.
+
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output::times::{Cut, Step, Times};
+use crate::process::{quoted, tell};
+use crate::queries::client::{Asker, Asking};
+use crate::queries::flags::{Measures, Parameters, Range, Selection, as_flags};
+use crate::queries::hints;
+use crate::signals::Signals;
+use hourmark_client::Download;
+use parquet::file::reader::{FileReader as _, SerializedFileReader};
+use std::fs::File;
+use std::io::{ErrorKind, IsTerminal as _, Write};
+use std::path::{Path, PathBuf};
+
+/// Write the rollups of all apps to a file: CSV, NDJSON or Parquet
+///
+/// A row for each app that has events in the range, or with --step for each app and step. Without a range it is of the last 24 hours.
+/// The apps are in no order, and times are UTC.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark export apps.csv --last 7d
+  hourmark export days.parquet --from 2026-11-01 --step day --tz Europe/Paris
+  hourmark export --format ndjson --prefix shop- --step hour --below 300 | jq .below.share
+
+FILE is replaced only by a whole export. On stdout, exit code 4 tells that one broke off.")]
+pub struct Arguments {
+    /// The file; - or nothing is stdout
+    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    file: Option<PathBuf>,
+    /// Its format [default: as the name of FILE ends, csv on stdout]
+    #[arg(long, value_parser = ["csv", "ndjson", "parquet"])]
+    format: Option<String>,
+    /// What each row is of, at most 2500 steps; weeks begin on Monday
+    #[arg(long, value_enum, default_value_t = Step::Total)]
+    step: Step,
+    #[command(flatten)]
+    range: Range,
+    #[command(flatten)]
+    selection: Selection,
+    /// Only this app
+    #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    app: Option<String>,
+    #[command(flatten)]
+    measures: Measures,
+    #[command(flatten)]
+    asking: Asking,
+}
+
+impl Arguments {
+    /// What is asked, apart from the range.
+    fn parameters(&self, format: Option<&str>) -> Parameters {
+        let step = Some(self.step.name().to_owned()).filter(|_| self.step != Step::Total);
+        let own = vec![("format", format.map(str::to_owned)), ("step", step), ("app_id", self.app.clone())];
+        [own, self.selection.parameters(), self.measures.parameters()].concat()
+    }
+}
+
+/// Asks, and writes the answer as it comes.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    let Arguments { range, selection, app, .. } = arguments;
+    let path = arguments.file.as_deref().filter(|path| *path != Path::new("-"));
+    let format = arguments.format.as_deref().map_or_else(|| format_of(path), Ok)?;
+    if format == "parquet" && path.is_none() && std::io::stdout().is_terminal() {
+        return Err(Failure::new(Exit::Usage, "a terminal cannot show Parquet: name a FILE"));
+    }
+    let (asker, clock) = (Asker::new(&arguments.asking)?, range.clock());
+    let mut download =
+        asker.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
+    let times: Times = download.required_header("hourmark-range")?;
+    download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
+    let lines = match path {
+        Some(path) => save(&mut download, path).await?,
+        None => copy(&mut download, &mut std::io::stdout(), "stdout").await?,
+    };
+    // No name has a line break.
+    let rows = match format {
+        "parquet" => path.and_then(parquet_rows),
+        _ => lines.map(|lines| lines.saturating_sub(u64::from(format == "csv"))),
+    };
+    let (name, times) = (path.map(|path| quoted(&path.to_string_lossy())), clock.range(&times));
+    if rows == Some(0) {
+        let kept = [arguments.parameters(arguments.format.as_deref()), vec![("tz", range.zone())]].concat();
+        let again = format!("export {}{}", name.as_deref().unwrap_or("-"), as_flags(&kept));
+        let hint = match app {
+            Some(app) => hints::for_app(&asker, app, &clock).await,
+            None => hints::for_range(&asker, selection, &clock, None, &again).await,
+        };
+        tell(format_args!("no events {times}, so there are no rows{hint}"));
+    } else if let Some((name, rows)) = name.zip(rows) {
+        tell(format_args!("{name}: {rows} {} {times}", if rows == 1 { "row" } else { "rows" }));
+    }
+    Ok(())
+}
+
+fn format_of(path: Option<&Path>) -> Result<&'static str, Failure> {
+    let Some(path) = path else { return Ok("csv") };
+    match path.extension().unwrap_or_default().to_string_lossy().to_lowercase().as_str() {
+        "csv" => Ok("csv"),
+        "ndjson" | "jsonl" => Ok("ndjson"),
+        "parquet" => Ok("parquet"),
+        _ => {
+            let advice = "does not end in .csv, .ndjson or .parquet: give --format, or --app if it is an app";
+            Err(Failure::new(Exit::Usage, format!("the name of the file {} {advice}", path.display())))
+        }
+    }
+}
+
+/// Like [`copy`], to a file.
+async fn save(download: &mut Download, path: &Path) -> Result<Option<u64>, Failure> {
+    let (name, failed) = (path.display().to_string(), |error| Failure::io(path.display(), &error));
+    // A device or a named pipe must stay what it is.
+    if path.metadata().is_ok_and(|found| !found.is_file()) {
+        return copy(download, &mut File::create(path).map_err(failed)?, &name).await;
+    }
+    let whole = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let partial = whole.with_added_extension(format!("{}.partial", std::process::id()));
+    let mut signals = Signals::with_hangup()?;
+    let mut file = File::create(&partial).map_err(failed)?;
+    let write = async {
+        if let Ok(replaced) = whole.metadata() {
+            file.set_permissions(replaced.permissions()).map_err(failed)?;
+        }
+        let lines = copy(download, &mut file, &name).await?;
+        file.sync_all().and_then(|()| std::fs::rename(&partial, &whole)).map_err(failed)?;
+        Ok(lines)
+    };
+    let saved = tokio::select! {
+        saved = write => saved,
+        () = signals.next() => Err(Failure::new(Exit::Failed, "stopped by a signal")),
+    };
+    saved.map_err(|failure: Failure| {
+        // The failure that led here says more than one of this would.
+        let _ = std::fs::remove_file(&partial);
+        Failure::new(failure.exit, format!("{}\n{name} was not written", failure.message))
+    })
+}
+
+/// Writes the whole download and returns how many lines it has; `None` if the reader has gone (`| head`).
+async fn copy(download: &mut Download, target: &mut impl Write, name: &str) -> Result<Option<u64>, Failure> {
+    let mut lines = 0;
+    while let Some(part) = download.next().await? {
+        lines += memchr::memchr_iter(b'\n', &part).count() as u64;
+        match target.write_all(&part).and_then(|()| target.flush()) {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(None),
+            written => written.map_err(|error| Failure::io(format_args!("writing to {name}"), &error))?,
+        }
+    }
+    Ok(Some(lines))
+}
+
+fn parquet_rows(path: &Path) -> Option<u64> {
+    let file = SerializedFileReader::new(File::open(Some(path).filter(|path| path.is_file())?).ok()?).ok()?;
+    file.metadata().file_metadata().num_rows().try_into().ok()
+}

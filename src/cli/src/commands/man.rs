@@ -1,0 +1,23 @@
+//! `hourmark man`: writes the manual pages of all commands.
+
+use crate::failure::{Failure, Outcome};
+use std::path::PathBuf;
+
+/// Write manual pages, one for each command
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example:
+  hourmark man ~/.local/share/man/man1 && man hourmark-start")]
+pub struct Arguments {
+    /// Where to write them; made if it is missing
+    #[arg(value_name = "DIRECTORY")]
+    directory: PathBuf,
+}
+
+/// Writes the pages. `command`: the whole command line.
+pub fn run(arguments: &Arguments, command: clap::Command) -> Outcome {
+    let directory = &arguments.directory;
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(command, directory))
+        .map_err(|error| Failure::io(format!("writing manual pages to {}", directory.display()), &error))
+}

@@ -1,0 +1,20 @@
+//! The subcommands, one module each. Each has its `Arguments` and a function that runs it.
+
+pub mod apps;
+pub mod audit;
+pub mod certs;
+pub mod completions;
+pub mod dev;
+pub mod erase;
+pub mod export;
+pub mod join_token;
+pub mod key;
+pub mod man;
+pub mod nodes;
+pub mod query;
+pub mod send;
+pub mod settings;
+pub mod start;
+pub mod status;
+pub mod top;
+pub mod verify;

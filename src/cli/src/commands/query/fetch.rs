@@ -1,0 +1,150 @@
+//! Gets the rollups that `hourmark query` is asked for.
+//!
+//! Hours, totals and days of UTC are asked for in ways that every version of a node knows. All else is a series.
+
+use super::Arguments;
+use crate::failure::{Exit, Failure};
+use crate::output::times::{Cut, Step};
+use crate::queries::client::{Asker, unreadable};
+use crate::queries::flags::{Parameters, Range};
+use crate::queries::row::Row;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use hourmark_model::domain::Hour;
+use jiff::civil::Date;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+
+/// How many days to ask for at the same time.
+const DAYS_AT_ONCE: usize = 8;
+
+/// Rollups, oldest first, as the node wrote them.
+#[derive(Default, Deserialize)]
+pub struct Found {
+    #[serde(rename = "hours", alias = "points")]
+    pub rollups: Vec<Box<RawValue>>,
+    pub cut: Option<Cut>,
+    /// The cursor of the next page of hours.
+    pub next: Option<String>,
+}
+
+/// At least one rollup.
+pub async fn rollups(asker: &Asker<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
+    let (question, Range { from, to, last, tz }) = (Question { asker, arguments }, &arguments.range);
+    // An empty time, as of a variable that is not set, counts as not given.
+    let is_fixed = from.iter().chain(to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
+    let found = match step {
+        Step::Total => question.total().await?,
+        _ if arguments.measures.has_shares() => question.series(step).await?,
+        Step::Hour => question.hours(arguments.measures.quantiles.clone()).await?,
+        Step::Day if is_fixed && last.is_none() && tz.is_none() => question.days().await?,
+        _ => question.series(step).await?,
+    };
+    if !found.rollups.is_empty() {
+        return Ok(found);
+    }
+    let given = [("from", from), ("to", to), ("in the last", last)].into_iter();
+    let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time.as_ref()?))).collect();
+    let Some(cut) = found.cut else {
+        return Err(Failure::new(Exit::NotFound, format!("{} has no events{range}", arguments.app)));
+    };
+    let note = note(asker, arguments, step, &cut).await;
+    let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
+    Err(Failure::new(Exit::NotFound, format!("{} has no {what}{range}\n{note}", arguments.app)))
+}
+
+/// What to say of a cut, and how to do without it if there are quarters.
+pub async fn note(asker: &Asker<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
+    let note = arguments.range.clock().cut(cut);
+    match step {
+        Step::Quarter if cut.is_in_hours() => format!(
+            "note: some of these hours have no quarters, so this is in hours {}",
+            arguments.range.clock().range(&cut.answered)
+        ),
+        Step::Hour if arguments.range.last.is_none() && (Question { asker, arguments }).has_whole_total().await => {
+            note + "\nThere are quarters of an hour for this very range: --step 15m, or --step total"
+        }
+        _ => note,
+    }
+}
+
+struct Question<'a> {
+    asker: &'a Asker<'a>,
+    arguments: &'a Arguments,
+}
+
+impl Question<'_> {
+    /// All hours with events, page by page.
+    async fn hours(&self, quantiles: Option<String>) -> Result<Found, Failure> {
+        let mut all = Found::default();
+        loop {
+            let page = vec![("q", quantiles.clone()), ("cursor", all.next.take())];
+            let page: Found = self.ask("hours", [self.arguments.range.parameters(None), page]).await?;
+            all.rollups.extend(page.rollups);
+            (all.cut, all.next) = (all.cut.or(page.cut), page.next);
+            if all.next.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// One rollup for each day of UTC with events, merged by the server.
+    async fn days(&self) -> Result<Found, Failure> {
+        let (hours, mut days) = (self.hours(Some("0.5".to_owned())).await?, Vec::<Date>::new());
+        for hour in &hours.rollups {
+            days.push(Row::read(hour)?.from.get(..10).unwrap_or_default().parse().map_err(unreadable)?);
+        }
+        days.dedup();
+        // The first and last day may be incomplete. They are of the hours that were listed, also where there are quarters.
+        let (from, to) = match &hours.cut {
+            Some(Cut { answered, .. }) => (Some(answered.from.as_str()), Some(answered.to.as_str())),
+            None => (self.arguments.range.from.as_deref(), self.arguments.range.to.as_deref()),
+        };
+        let is_before = |a: &str, b: &str| Hour::parse_border(a).zip(Hour::parse_border(b)).is_some_and(|(a, b)| a < b);
+        let summaries = days.into_iter().map(|day| async move {
+            let (own_from, own_to) = (day.to_string(), day.tomorrow().map_err(unreadable)?.to_string());
+            let from = from.filter(|from| is_before(&own_from, from)).unwrap_or(&own_from);
+            let to = to.filter(|to| is_before(to, &own_to)).unwrap_or(&own_to);
+            let range = vec![("from", Some(from.to_owned())), ("to", Some(to.to_owned()))];
+            self.ask::<Box<RawValue>>("summary", [range, self.arguments.measures.parameters()]).await
+        });
+        let rollups = stream::iter(summaries).buffered(DAYS_AT_ONCE).try_collect().await?;
+        Ok(Found { rollups, ..hours })
+    }
+
+    async fn total(&self) -> Result<Found, Failure> {
+        let Arguments { range, measures, compare, .. } = self.arguments;
+        let total: Box<RawValue> = self.ask("summary", [range.parameters(*compare), measures.parameters()]).await?;
+        Ok(Found { cut: Row::read(&total)?.cut, rollups: vec![total], next: None })
+    }
+
+    /// Whether the range as a whole is answered without a cut.
+    async fn has_whole_total(&self) -> bool {
+        self.total().await.is_ok_and(|total| total.cut.is_none())
+    }
+
+    async fn series(&self, step: Step) -> Result<Found, Failure> {
+        let Arguments { app, range, measures, .. } = self.arguments;
+        let (mut given, clock) = (range.parameters(None), range.clock());
+        // A series does not tell an unknown app from one without events in the range. This does.
+        let to = range.to.clone().filter(|_| range.from.is_none());
+        let first = vec![("to", to), ("tz", range.zone())];
+        let first: Found = self.ask("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
+        let Some(hour) = first.rollups.first() else { return Ok(first) };
+        // Without a range a series is of one day, and this command of all: from the app's first step to its last.
+        if range.from.is_none() && range.last.is_none() {
+            given.push(("from", Some(clock.around(&Row::read(hour)?.from, step).0)));
+            if range.to.is_none() {
+                given.push(("to", self.asker.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
+            }
+        }
+        given.push(("step", Some(step.name().to_owned())));
+        self.ask("series", [given, measures.parameters()]).await
+    }
+
+    async fn ask<T: DeserializeOwned>(&self, what: &str, parameters: [Parameters; 2]) -> Result<T, Failure> {
+        let mut parameters = parameters.concat();
+        parameters.push(("app_id", Some(self.arguments.app.clone())));
+        self.asker.ask(what, parameters).await
+    }
+}

@@ -1,0 +1,129 @@
+//! The rollups of an app as JSON, as CSV, or as a table with a chart. Pure.
+
+use super::fetch::Found;
+use crate::failure::Failure;
+use crate::output::screen::Screen;
+use crate::output::statistics::{Figure, decimals};
+use crate::output::table::{Column, NEEDED};
+use crate::output::times::{Clock, Cut, Step, Times};
+use crate::output::{Format, Table, chart, json, table};
+use crate::queries::row::Row;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+const BAR_WIDTH: usize = 24;
+
+/// How rollups are shown.
+pub struct View<'a> {
+    pub app: &'a str,
+    pub step: Step,
+    /// Whether quantiles were named.
+    pub has_quantiles: bool,
+    pub clock: &'a Clock,
+    pub screen: Screen,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    app_id: &'a str,
+    /// Under the name of their step: `hours`, `days`.
+    #[serde(flatten)]
+    rollups: BTreeMap<String, &'a [Box<RawValue>]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cut: Option<&'a Cut>,
+}
+
+impl View<'_> {
+    /// Formats at least one rollup.
+    pub fn render(&self, found: &Found, format: Format) -> Result<String, Failure> {
+        let rows = || found.rollups.iter().map(|rollup| Row::read(rollup)).collect::<Result<Vec<_>, _>>();
+        Ok(match (format, self.step) {
+            (Format::Json, Step::Total) => json(&found.rollups[0]),
+            (Format::Json, step) => {
+                let rollups = BTreeMap::from([(format!("{}s", step.noun()), &found.rollups[..])]);
+                json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref() })
+            }
+            (Format::Csv, _) => Table::of(rows()?.iter().map(csv_columns)).to_csv(),
+            (Format::Table, Step::Total) => self.total(&rows()?[0]),
+            (Format::Table, _) => self.steps(&rows()?.iter().collect::<Vec<_>>()),
+        })
+    }
+
+    /// A line for each step, and a curve below them, where it stays in sight.
+    fn steps(&self, rows: &[&Row]) -> String {
+        let View { app, step, clock, screen, .. } = self;
+        let labels: Vec<_> = rows.iter().map(|row| clock.label(&row.from, row.to.as_deref(), *step)).collect();
+        let mut columns = Vec::new();
+        if rows[0].state.is_some() {
+            columns.push(Column::left("state", 3, rows.iter().map(|row| row.state.clone().unwrap_or_default())));
+        }
+        columns.extend(Figure::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
+        let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
+        let title = screen.wrap(&format!("{app} by {} ({}), times in ms", step.noun(), clock.zone()));
+        let table = title + &table::text(&names, &columns, screen);
+        let [first, .., last] = &labels[..] else { return table };
+        if !screen.has_charts {
+            return table;
+        }
+        let figure = Figure::quantile(rows[0].quantiles.last().map_or(0.5, |quantile| quantile.q));
+        let points: Vec<_> =
+            rows.iter().filter_map(|row| Some((clock.place(&row.from, *step), figure.of(row)?))).collect();
+        let title = format!("{} in ms by {}", figure.title(rows[0]), step.noun());
+        table + "\n" + &chart::curve(&title, &points, [first, last], screen)
+    }
+
+    /// A line for each figure.
+    fn total(&self, row: &Row) -> String {
+        let View { app, clock, screen, .. } = self;
+        let (figures, before) = (Figure::all(&[row]), row.change.as_ref().map(|change| &change.before));
+        let times: Vec<_> = figures.iter().map(|figure| figure.of(row).filter(|_| figure.is_time())).collect();
+        let decimals = decimals(times.iter().flatten().copied());
+        let values = |title, of| Column::right(title, NEEDED, figures.iter().map(|figure| figure.cell(of, decimals)));
+        let range = Times { from: row.from.clone(), to: row.to.clone().unwrap_or_default() };
+        let mut title = screen.wrap(&format!("{app} {}, times in ms", clock.range(&range)));
+        let mut columns = vec![values("value", Some(row))];
+        if let Some(compared) = &row.compared {
+            let none = if before.is_none() { "no events " } else { "" };
+            title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
+        }
+        if before.is_some() {
+            columns.push(values("before", before));
+            columns.push(Column::right("change", NEEDED, figures.iter().map(|figure| figure.change(row))));
+        }
+        let bounds: Vec<_> = figures.iter().map(|figure| bounds(*figure, row).unwrap_or_default()).collect();
+        if bounds.iter().any(|bounds| !bounds.is_empty()) {
+            columns.push(Column::left("true value", 1, bounds.into_iter()));
+        }
+        if screen.has_charts {
+            columns.push(Column::charts("", 2, chart::bars(&times, BAR_WIDTH)));
+        }
+        title
+            + &table::text(
+                &Column::left("figure", NEEDED, figures.iter().map(|figure| figure.title(row))),
+                &columns,
+                screen,
+            )
+    }
+}
+
+/// Between what a share is sure to be, unless it is exact.
+fn bounds(figure: Figure, row: &Row) -> Option<String> {
+    let (low, high) = match figure {
+        Figure::Below => row.below.as_ref().map(|below| (below.share_low, below.share_high))?,
+        Figure::Budget => row.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
+        Figure::Apdex => row.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
+        _ => return None,
+    };
+    let (low, high) = (figure.text(low, 0), figure.text(high, 0));
+    (low != high).then(|| format!("{low} to {high}"))
+}
+
+fn csv_columns(row: &Row) -> Vec<(String, String)> {
+    let start = if row.state.is_some() { "hour" } else { "from" };
+    let hours = row.hours.map(|hours| hours.to_string());
+    let first =
+        [(start, Some(row.from.clone())), ("state", row.state.clone()), ("to", row.to.clone()), ("hours", hours)];
+    let first = first.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    first.chain(row.columns(row.compared.is_some())).collect()
+}

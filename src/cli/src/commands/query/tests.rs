@@ -1,0 +1,78 @@
+//! What `hourmark query` prints of an answer.
+
+use super::fetch::Found;
+use super::show::View;
+use crate::output::Format;
+use crate::output::screen::Screen;
+use crate::output::times::{Clock, Step};
+use serde_json::value::RawValue;
+
+const HOURS: [&str; 2] =
+    [r#""hour": "2026-11-22T20:00:00Z", "state": "open""#, r#""hour": "2026-11-22T21:00:00Z", "state": "open""#];
+const DAY: &str = r#""from": "2026-11-22T00:00:00Z", "to": "2026-11-23T00:00:00Z", "hours": 2"#;
+
+fn render(heads: &[&str], step: Step, format: Format, has_charts: bool) -> String {
+    let rollup = |head: &&str| {
+        let text = format!(
+            r#"{{"app_id": "checkout", {head}, "count": 1234, "late": 0,
+                "average_ms": 18.400000000000002, "min_ms": 0.9, "max_ms": 812.003, "median_ms": 12.75, "sum_ms": 22705.600000000000001,
+                "quantiles": [{{"q": 0.5, "value_ms": 12.75, "low_ms": 12.62, "high_ms": 12.88}},
+                              {{"q": 0.99, "value_ms": 700.0, "low_ms": 693.0, "high_ms": 707.0}}], "relative_accuracy": 0.01}}"#
+        );
+        RawValue::from_string(text.replace('\n', "")).unwrap()
+    };
+    let (clock, screen) = (&Clock::new("Europe/Paris".parse().ok()), Screen::plain(80, has_charts));
+    let found = Found { rollups: heads.iter().map(rollup).collect(), ..Found::default() };
+    View { app: "checkout", step, has_quantiles: false, clock, screen }.render(&found, format).unwrap()
+}
+
+#[test]
+fn a_table_is_for_people_and_has_a_curve_where_that_works() {
+    let table = "checkout by hour (Europe/Paris), times in ms\n\
+                 hour              state  count  average    min  median  p99  max\n\
+                 2026-11-22 21:00  open    1234     18.4  0.900    12.8  700  812\n\
+                 2026-11-22 22:00  open    1234     18.4  0.900    12.8  700  812\n";
+    assert_eq!(render(&HOURS, Step::Hour, Format::Table, false), table);
+    let with_curve = render(&HOURS, Step::Hour, Format::Table, true);
+    assert!(with_curve.starts_with(&format!("{table}\np99 in ms by hour\n700 ┤█████ █████\n")), "{with_curve}");
+}
+
+#[test]
+fn a_total_has_a_line_for_each_figure_and_the_bounds_of_shares() {
+    let below =
+        r#""below": {"limit_ms": 300.0, "count": 1200, "share": 0.9724, "share_low": 0.97, "share_high": 0.975}"#;
+    let text = render(&[&format!("{DAY}, {below}")], Step::Total, Format::Table, false);
+    assert!(
+        text.starts_with("checkout from 2026-11-22 01:00 to 2026-11-23 01:00 Europe/Paris, times in ms\n"),
+        "{text}"
+    );
+    assert!(text.ends_with("\nmax       812.0\n<300ms   97.24%  97.00% to 97.50%\n"), "{text}");
+}
+
+#[test]
+fn csv_has_every_digit_and_times_in_utc() {
+    let (names, numbers) = (
+        "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q0.5,q0.99",
+        "1234,0,18.400000000000002,0.9,812.003,12.75,22705.600000000000001,12.75,700.0",
+    );
+    assert_eq!(
+        render(&HOURS[..1], Step::Hour, Format::Csv, true),
+        format!("hour,state,{names}\n2026-11-22T20:00:00Z,open,{numbers}\n")
+    );
+    assert_eq!(
+        render(&[DAY], Step::Day, Format::Csv, true),
+        format!("from,to,hours,{names}\n2026-11-22T00:00:00Z,2026-11-23T00:00:00Z,2,{numbers}\n")
+    );
+}
+
+#[test]
+fn json_is_what_the_server_sent() {
+    let text = render(&HOURS, Step::Hour, Format::Json, true);
+    assert!(text.contains("22705.600000000000001"), "{text}");
+    let document: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(document["app_id"], "checkout");
+    assert_eq!(document["hours"][1]["hour"], "2026-11-22T21:00:00Z");
+    assert!(render(&[DAY], Step::Day, Format::Json, true).contains("\"days\""));
+    let total: serde_json::Value = serde_json::from_str(&render(&[DAY], Step::Total, Format::Json, true)).unwrap();
+    assert_eq!(total["count"], 1234);
+}

@@ -1,0 +1,82 @@
+//! What `hourmark send` says at its end: how to take the import back, and how to count lines once they are mended.
+
+use super::ledger::Totals;
+use crate::process::quoted;
+use std::path::Path;
+
+/// More runs of refused lines than this are too many for a command line that people copy.
+pub const RUNS_MAX: usize = 100;
+
+/// A run that has come to its end.
+pub struct Run<'a> {
+    /// `None` for input that cannot be read again by its name.
+    pub file: Option<&'a Path>,
+    /// The flags with which another command reads the input alike, and asks the same servers.
+    pub flags: String,
+    /// The flags with which the same input is sent in the same requests, and so counts nothing twice; `None` if it was cut by time.
+    pub same_requests: Option<String>,
+    /// Whether `--lines` left lines out.
+    pub is_selected: bool,
+    /// Whether an earlier run has sent the first bodies, of which `totals` and `refused` know nothing.
+    pub is_resumed: bool,
+    pub totals: &'a Totals,
+    /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
+    pub refused: Option<String>,
+    /// The file of `--rejected-lines`, and the flags with which it is read like the whole input.
+    pub as_they_were: Option<(&'a Path, String)>,
+    /// Whether the clock or the retention has refused a line.
+    pub is_any_refused_for_time: bool,
+}
+
+impl Run<'_> {
+    /// The lines to print.
+    pub fn advice(&self) -> Vec<String> {
+        let Totals { accepted, duplicate, rejected, .. } = *self.totals;
+        let (pipe, file, yes) = match self.file {
+            Some(file) => ("", quoted(&file.to_string_lossy()), ""),
+            None => ("(the input) | ", "-".to_owned(), " --yes"),
+        };
+        let send = format!("{pipe}hourmark send {file}{}", self.flags);
+        let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
+        let mut advice = Vec::new();
+        if accepted == 0 && duplicate > 0 {
+            advice.push("These events were sent before, and are not counted twice.".to_owned());
+            advice.extend((!is_partial).then(|| format!("If all of them were erased since:\n  {send} --again")));
+        }
+        if counted > 0 && !self.is_selected {
+            // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
+            let is_needed = self.is_any_refused_for_time && !self.is_resumed;
+            let events = if is_needed { format!(" --events {counted}") } else { String::new() };
+            let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.flags);
+            advice.push(format!("To take this import back:\n  {erase}"));
+        }
+        // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
+        let again = if self.is_selected && self.is_any_refused_for_time { " --again" } else { "" };
+        let warning = "Sending all of it after a change would count the other lines twice.";
+        advice.extend(match (&self.refused, &self.same_requests) {
+            _ if rejected == 0 => None,
+            _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
+                "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{flags}",
+                quoted(&path.to_string_lossy()),
+            )),
+            _ if counted == 0 && !is_partial => self.file.map(|_| format!("Once the cause is mended:\n  {send} --again")),
+            (Some(lines), _) => Some(format!(
+                "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
+            )),
+            (None, None) => Some(format!("{warning} Next time --rejected-lines FILE keeps the rejected lines for mending.")),
+            (None, Some(same_requests)) => Some(format!(
+                "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {same_requests} \
+                 --rejects {}",
+                quoted(&self.unused_name()),
+            )),
+        });
+        advice
+    }
+
+    /// A name for a file of rejected lines. One of an earlier round is still read by `--lines`, and must stay.
+    fn unused_name(&self) -> String {
+        let input = self.file.map_or("input".into(), Path::to_string_lossy);
+        let mut names = (1u64..).map(|round| format!("{input}.rejected-{round}"));
+        names.find(|name| !Path::new(name).exists()).expect("there are more names than files")
+    }
+}

@@ -1,0 +1,298 @@
+//! Cuts a stream of lines into bodies, at line ends, with bounded memory and without work for each line.
+//!
+//! Where it cuts depends only on the content, never on how the bytes arrive. So if the same input is sent again under the
+//! same producer, the same bodies get the same sequences, and a cluster that has counted one recognises it.
+//! The exception is a live pipe, whose lines must not wait for more: it is also cut by time.
+
+use super::pipe::is_stop;
+use bytes::Bytes;
+use hourmark_readers::REJECTIONS_LISTED_MAX;
+use hourmark_readers::ndjson::LINE_BYTES_MAX;
+use memchr::{memchr, memchr_iter, memrchr};
+use std::collections::VecDeque;
+use std::io::{self, Read};
+use std::mem;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Bytes within which a line of the longest kind has ended, with CR and LF.
+const LINE_END_MAX: usize = LINE_BYTES_MAX + 2;
+
+/// Limit for the lines of a body: an answer can list so many rejected ones. A body of 1 MiB reaches it only if lines have
+/// less than 64 bytes, and an event needs more.
+pub const LINES_MAX: usize = REJECTIONS_LISTED_MAX;
+
+/// How long whole lines of a live pipe wait for more.
+const LINGER: Duration = Duration::from_millis(150);
+
+/// A part of the stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Piece {
+    /// Whole lines.
+    Body(Body),
+    /// A line that is too long to be sent: its number, counted from 1.
+    TooLong(u64),
+}
+
+impl Piece {
+    /// The number of its first line.
+    pub fn first_line(&self) -> u64 {
+        match self {
+            Piece::Body(body) => body.first_line,
+            Piece::TooLong(line) => *line,
+        }
+    }
+}
+
+/// Whole lines, for one request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Body {
+    /// The lines. Only the last line of the stream may lack its line feed.
+    pub bytes: Bytes,
+    /// Number of its first line in the stream, counted from 1.
+    pub first_line: u64,
+    /// Number of lines.
+    pub lines: u64,
+}
+
+/// Cuts a stream into pieces.
+#[derive(Debug)]
+pub struct Chunker<R> {
+    source: R,
+    body_bytes: usize,
+    /// Bytes that were read but not cut off yet.
+    rest: Vec<u8>,
+    is_at_end: bool,
+    next_line: u64,
+    /// Lines before which an earlier run has cut by time.
+    planned: VecDeque<u64>,
+    is_cut_by_time: bool,
+}
+
+impl<R: Read> Chunker<R> {
+    /// Creates a chunker for bodies of up to `body_bytes` bytes. A single line may be longer.
+    pub fn new(source: R, body_bytes: usize) -> Chunker<R> {
+        let (body_bytes, rest, planned) = (body_bytes.max(1), Vec::new(), VecDeque::new());
+        Chunker { source, body_bytes, rest, is_at_end: false, next_line: 1, planned, is_cut_by_time: false }
+    }
+
+    /// Also cuts before these lines, which are ascending.
+    pub fn cutting_before(self, lines: &[u64]) -> Chunker<R> {
+        Chunker { planned: lines.iter().copied().collect(), is_cut_by_time: !lines.is_empty(), ..self }
+    }
+
+    /// The number of the line that the next piece begins with.
+    pub fn next_line(&self) -> u64 {
+        self.next_line
+    }
+
+    /// Whether any cut so far cannot be told from the content.
+    pub fn is_cut_by_time(&self) -> bool {
+        self.is_cut_by_time
+    }
+
+    /// Cuts off the next piece; `None` at the end of the stream.
+    pub fn next(&mut self) -> io::Result<Option<Piece>> {
+        self.fill(self.body_bytes)?;
+        if self.rest.is_empty() {
+            return Ok(None);
+        }
+        let window = self.body_bytes.min(self.rest.len());
+        let is_last = self.is_at_end && window == self.rest.len();
+        let cut = match memrchr(b'\n', &self.rest[..window]) {
+            _ if is_last => Some(window),
+            Some(end) => Some(end + 1),
+            None => self.end_of_long_line()?,
+        };
+        match cut {
+            Some(cut) => Ok(Some(Piece::Body(self.cut_off(cut)))),
+            None => self.skip_line().map(Some),
+        }
+    }
+
+    /// Reads until `rest` holds `wanted` bytes, the stream ends, or a whole line has waited long enough.
+    fn fill(&mut self, wanted: usize) -> io::Result<()> {
+        let mut waiting_since = None;
+        while self.rest.len() < wanted && !self.is_at_end {
+            let missing = wanted - self.rest.len();
+            self.rest.reserve_exact(missing);
+            match (&mut self.source).take(missing as u64).read_to_end(&mut self.rest) {
+                Ok(read) => self.is_at_end = read < missing,
+                Err(error) if is_stop(&error) => {
+                    self.rest.truncate(memrchr(b'\n', &self.rest).map_or(0, |end| end + 1));
+                    (self.is_at_end, self.is_cut_by_time) = (true, true);
+                }
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) if memchr(b'\n', &self.rest).is_none() => {}
+                Err(_) if waiting_since.get_or_insert_with(Instant::now).elapsed() < LINGER => {}
+                Err(_) => {
+                    self.is_cut_by_time = true;
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The end of the first line, which is longer than a body; `None` if it is longer than any event may be.
+    fn end_of_long_line(&mut self) -> io::Result<Option<usize>> {
+        self.fill(LINE_END_MAX)?;
+        let window = LINE_END_MAX.min(self.rest.len());
+        let end = self.rest[..window].iter().position(|byte| *byte == b'\n').map(|end| end + 1);
+        Ok(end.or((self.is_at_end && window == self.rest.len()).then_some(window)))
+    }
+
+    /// Removes the first `cut` bytes from `rest`, or fewer if they have too many lines.
+    fn cut_off(&mut self, mut cut: usize) -> Body {
+        let mut lines = count_lines(&self.rest[..cut]);
+        self.planned.retain(|line| *line > self.next_line);
+        let lines_max =
+            self.planned.front().map_or(LINES_MAX, |line| (line - self.next_line).min(LINES_MAX as u64) as usize);
+        if lines > lines_max {
+            cut = memchr_iter(b'\n', &self.rest).nth(lines_max - 1).expect("there are more lines than that") + 1;
+            lines = lines_max;
+        }
+        let rest = self.rest.split_off(cut);
+        let bytes = Bytes::from(mem::replace(&mut self.rest, rest));
+        let body = Body { bytes, first_line: self.next_line, lines: lines as u64 };
+        self.next_line += body.lines;
+        body
+    }
+
+    /// Skips the first line, which is too long, without holding it in memory.
+    fn skip_line(&mut self) -> io::Result<Piece> {
+        loop {
+            if let Some(end) = self.rest.iter().position(|byte| *byte == b'\n') {
+                self.rest.drain(..=end);
+                break;
+            }
+            self.rest.clear();
+            self.fill(64 * 1024)?;
+            if self.rest.is_empty() {
+                break;
+            }
+        }
+        self.next_line += 1;
+        Ok(Piece::TooLong(self.next_line - 1))
+    }
+}
+
+/// Number of lines; the last one may lack its line feed.
+fn count_lines(lines: &[u8]) -> usize {
+    let ends = memchr_iter(b'\n', lines).count();
+    ends + usize::from(lines.last().is_some_and(|last| *last != b'\n'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// Returns at most `step` bytes per read, like a pipe.
+    struct Dribble<'a>(&'a [u8], usize);
+
+    impl Read for Dribble<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            let count = self.1.min(buffer.len()).min(self.0.len());
+            buffer[..count].copy_from_slice(&self.0[..count]);
+            self.0 = &self.0[count..];
+            Ok(count)
+        }
+    }
+
+    fn pieces(input: &[u8], body_bytes: usize, step: usize) -> Vec<Piece> {
+        let mut chunker = Chunker::new(Dribble(input, step), body_bytes);
+        std::iter::from_fn(|| chunker.next().unwrap()).collect()
+    }
+
+    fn body(bytes: &[u8], first_line: u64, lines: u64) -> Piece {
+        Piece::Body(Body { bytes: Bytes::copy_from_slice(bytes), first_line, lines })
+    }
+
+    #[test]
+    fn an_empty_stream_has_no_pieces() {
+        assert_eq!(pieces(b"", 10, 1), []);
+    }
+
+    #[test]
+    fn cuts_at_the_last_line_end_that_fits() {
+        assert_eq!(pieces(b"aa\nbb\ncc\n", 7, 100), [body(b"aa\nbb\n", 1, 2), body(b"cc\n", 3, 1)]);
+        assert_eq!(pieces(b"aa\nbb\ncc", 9, 100), [body(b"aa\nbb\ncc", 1, 3)]);
+        assert_eq!(pieces(b"aa\nbb\ncc", 8, 100), [body(b"aa\nbb\n", 1, 2), body(b"cc", 3, 1)]);
+    }
+
+    #[test]
+    fn blank_lines_count_as_lines() {
+        assert_eq!(pieces(b"\n\r\n\nx", 3, 100), [body(b"\n\r\n", 1, 2), body(b"\nx", 3, 2)]);
+    }
+
+    #[test]
+    fn a_line_longer_than_a_body_goes_alone() {
+        assert_eq!(pieces(b"a\nbbbbbb\nc\n", 4, 2), [body(b"a\n", 1, 1), body(b"bbbbbb\n", 2, 1), body(b"c\n", 3, 1)]);
+        assert_eq!(pieces(b"bbbbbb", 4, 2), [body(b"bbbbbb", 1, 1)]);
+    }
+
+    #[test]
+    fn the_longest_line_is_sent_and_a_longer_one_is_skipped() {
+        let line = |length: usize, end: &str| [vec![b'x'; length], end.into()].concat();
+        let longest = line(LINE_BYTES_MAX, "\r\n");
+        assert_eq!(pieces(&longest, 1000, 70_000), [body(&longest, 1, 1)]);
+        let input = [b"a\n".as_slice(), &line(LINE_END_MAX, "\n"), b"b\n"].concat();
+        assert_eq!(pieces(&input, 1000, 70_000), [body(b"a\n", 1, 1), Piece::TooLong(2), body(b"b\n", 3, 1)]);
+        let endless = line(5 * LINE_BYTES_MAX, "");
+        assert_eq!(pieces(&endless, 1000, 70_000), [Piece::TooLong(1)]);
+    }
+
+    #[test]
+    fn a_body_has_no_more_lines_than_an_answer_can_list() {
+        let input = b"x\n".repeat(2 * LINES_MAX + 1);
+        let bodies = pieces(&input, 1 << 20, 100_000);
+        let lines: Vec<_> = bodies
+            .iter()
+            .map(|piece| match piece {
+                Piece::Body(body) => (body.first_line, body.lines),
+                Piece::TooLong(line) => panic!("line {line} is short"),
+            })
+            .collect();
+        let max = LINES_MAX as u64;
+        assert_eq!(lines, [(1, max), (max + 1, max), (2 * max + 1, 1)]);
+    }
+
+    /// A live pipe that has these bytes, and no more for now.
+    struct Paused<'a>(&'a [u8]);
+
+    impl Read for Paused<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            if self.0.is_empty() { Err(io::ErrorKind::WouldBlock.into()) } else { self.0.read(buffer) }
+        }
+    }
+
+    #[test]
+    fn whole_lines_of_a_live_pipe_do_not_wait_and_the_cut_can_be_repeated() {
+        let mut live = Chunker::new(Paused(b"a\nb\nc"), 100);
+        assert_eq!((live.next().unwrap(), live.is_cut_by_time()), (Some(body(b"a\nb\n", 1, 2)), true));
+        let mut again = Chunker::new(&b"a\nb\ncc\nd\n"[..], 100).cutting_before(&[1, live.next_line()]);
+        let pieces: Vec<_> = std::iter::from_fn(|| again.next().unwrap()).collect();
+        assert_eq!(pieces, [body(b"a\nb\n", 1, 2), body(b"cc\nd\n", 3, 2)]);
+    }
+
+    proptest! {
+        #[test]
+        fn nothing_is_lost_and_cuts_do_not_depend_on_how_bytes_arrive(
+            input in prop::collection::vec(prop_oneof![Just(b'\n'), Just(b'a')], 0..200),
+            body_bytes in 1_usize..40,
+            step in 1_usize..40,
+        ) {
+            let once = pieces(&input, body_bytes, 1000);
+            prop_assert_eq!(&once, &pieces(&input, body_bytes, step));
+            let mut joined = Vec::new();
+            for piece in &once {
+                let Piece::Body(body) = piece else { return Err(TestCaseError::fail("a short line was skipped")) };
+                prop_assert_eq!(body.first_line, 1 + count_lines(&joined) as u64);
+                prop_assert!(body.bytes.len() <= body_bytes || body.lines == 1);
+                joined.extend_from_slice(&body.bytes);
+            }
+            prop_assert_eq!(joined, input);
+        }
+    }
+}

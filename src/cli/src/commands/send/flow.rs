@@ -1,0 +1,207 @@
+//! Sends one whole input: cuts it, keeps several requests in flight, and says how to go on after a failure.
+
+use super::Arguments;
+use super::chunk::{Body, Chunker, Piece};
+use super::input::Input;
+use super::ledger::Ledger;
+use super::pipe::Stop;
+use super::report::Report;
+use super::sender::Sender;
+use crate::body_format::BodyFormat;
+use crate::failure::{Exit, Failure, Outcome};
+use crate::process::quoted;
+use crate::signals::Signals;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use hourmark_client::{Error, LineError, Receipt};
+use hourmark_readers::Layout;
+use std::io::{self, Read};
+use std::sync::atomic::Ordering;
+use tokio::time::Instant;
+
+/// What a refused sequence means if the producer comes from the file's content.
+pub const SENT_BEFORE: &str = "\nThis file was sent before, at least in part, and is not counted twice. To complete a run that failed, \
+    repeat its --format, --body-bytes and the flags for its fields. --again counts all of it once more: first take back what has \
+    counted, with `hourmark erase --file`";
+
+type Lines = Chunker<Box<dyn Read + Send>>;
+
+/// The chunker and the piece that it has cut. The chunker moves to a thread that may block, and back.
+type Cut = (Lines, io::Result<Option<Piece>>);
+
+/// A body and the answer to it.
+struct Done {
+    piece: u64,
+    body: Body,
+    /// Position in the input at the end of this body, in bytes.
+    position: u64,
+    result: Result<Receipt, Error>,
+}
+
+/// Sends a whole input.
+pub struct Flow<'a> {
+    pub sender: &'a Sender<'a>,
+    pub arguments: &'a Arguments,
+    pub name: &'a str,
+    /// Whether the producer comes from the file's content.
+    pub is_of_content: bool,
+    /// Stops a live input. All that is read of it by then is sent, because it cannot be read again.
+    pub stop: Option<Stop>,
+}
+
+impl Flow<'_> {
+    /// Reads and sends until the end of the input or the first failure, and then waits for the requests in progress.
+    pub async fn run(&self, input: Input, signals: &mut Signals, ledger: &mut Ledger, report: &mut Report) -> Outcome {
+        let Input { lines, plan, position, .. } = input;
+        let (mut failure, mut in_flight, mut next_piece) = (None, FuturesUnordered::new(), 0);
+        let mut idle = Some(Chunker::new(lines, self.arguments.body_bytes).cutting_before(&self.arguments.cuts));
+        let mut reading: Option<BoxFuture<'static, Cut>> = None;
+        loop {
+            let has_room = in_flight.len() < self.connections(ledger) && ledger.may_begin(next_piece);
+            if has_room
+                && failure.is_none()
+                && let Some(chunker) = idle.take()
+            {
+                reading = Some(self.cut(chunker));
+            }
+            if reading.is_none() && in_flight.is_empty() {
+                break;
+            }
+            tokio::select! {
+                (chunker, piece) = async { reading.as_mut().expect("checked by the branch").await }, if reading.is_some() => {
+                    reading = None;
+                    match piece {
+                        Ok(None) => continue,
+                        Ok(Some(piece)) => {
+                            if let Some((number, body)) = self.begin(&mut next_piece, piece, &chunker, ledger, report)? {
+                                if in_flight.is_empty() {
+                                    self.sender.progressed_at.set(Instant::now());
+                                }
+                                in_flight.push(self.send(number, body, &plan.layout, position.load(Ordering::Relaxed)));
+                            }
+                            idle = Some(chunker);
+                        }
+                        Err(error) => { failure.get_or_insert(Failure::io(format!("reading {}", self.name), &error)); }
+                    }
+                }
+                Some(done) = in_flight.next() => {
+                    if let Err(failed) = self.end(done, ledger, report) {
+                        failure.get_or_insert(failed);
+                    }
+                }
+                () = signals.next() => match self.stop.as_ref().filter(|stop| !stop.is_set()) {
+                    _ if failure.is_some() => break,
+                    Some(stop) => stop.set(),
+                    None if self.stop.is_some() => return Err(Failure::new(Exit::Failed, "interrupted")),
+                    None => failure = Some(Failure::new(Exit::Failed, "interrupted")),
+                }
+            }
+            if failure.is_some() {
+                reading = None;
+            }
+        }
+        let stopped = self.stop.as_ref().filter(|stop| stop.is_set());
+        failure
+            .or(stopped.map(|_| Failure::new(Exit::Failed, "interrupted; all whole lines that were read are sent")))
+            .map_or(Ok(()), Err)
+    }
+
+    /// The first events of a file go alone. If the file was sent before in other bodies, they are refused before any other can count.
+    fn connections(&self, ledger: &Ledger) -> usize {
+        let is_first = self.is_of_content && ledger.totals.accepted + ledger.totals.duplicate == 0;
+        if is_first { 1 } else { self.arguments.connections.into() }
+    }
+
+    fn cut(&self, mut chunker: Lines) -> BoxFuture<'static, Cut> {
+        let tasks = self.sender.tasks.clone();
+        Box::pin(async move {
+            let cut = move || {
+                let piece = chunker.next();
+                (chunker, piece)
+            };
+            tasks.blocking(cut).await
+        })
+    }
+
+    async fn send(&self, piece: u64, body: Body, layout: &Layout, position: u64) -> Done {
+        let result = self.sender.send(piece, body.bytes.clone(), layout).await;
+        Done { piece, body, position, result }
+    }
+
+    /// Numbers a new piece. Returns the body to send, or nothing if it is skipped.
+    fn begin(
+        &self,
+        next: &mut u64,
+        piece: Piece,
+        chunker: &Lines,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<Option<(u64, Body)>, Failure> {
+        let Arguments { cuts, resume_at, lines, .. } = self.arguments;
+        if let Some(first) = cuts.first() {
+            // Nobody knows any more where the bodies before these were cut.
+            if piece.first_line() < *first {
+                return Ok(None);
+            }
+            (*next..*resume_at).for_each(|skipped| drop(ledger.leave_out(skipped)));
+            *next = (*next).max(*resume_at);
+        }
+        let number = std::mem::replace(next, *next + 1);
+        ledger.cut(number, piece.first_line()..chunker.next_line(), chunker.is_cut_by_time());
+        let piece = match lines {
+            Some(selected) => selected.lines.select(piece),
+            None => Some(piece),
+        };
+        let refused = match piece.filter(|_| number >= *resume_at) {
+            None => ledger.leave_out(number),
+            Some(Piece::Body(body)) => return Ok(Some((number, body))),
+            Some(Piece::TooLong(line)) => {
+                let message = "the line is longer than 1 MiB".to_owned();
+                ledger.refuse(number, LineError { line, code: "line_too_long".into(), message })
+            }
+        };
+        report.refused(&refused)?;
+        Ok(None)
+    }
+
+    /// Handles the answer to a body.
+    fn end(&self, Done { piece, body, position, result }: Done, ledger: &mut Ledger, report: &mut Report) -> Outcome {
+        let error = match result {
+            Ok(receipt) => return report.answered(piece, &body, receipt, position, ledger),
+            Err(error) => error,
+        };
+        let hint = match &error {
+            Error::Refused(refusal) if refusal.code.starts_with("sequence_") && self.is_of_content => SENT_BEFORE,
+            Error::Refused(refusal) if refusal.code.starts_with("sequence_") => {
+                "\nThe producer is known with other bodies; send other input, or in other bodies, as another --producer"
+            }
+            _ => "",
+        };
+        // Not [`Exit::Usage`]: no flag is wrong if a node refuses events.
+        let is_unavailable = matches!(error, Error::Unavailable { .. } | Error::Unreachable { .. });
+        let exit = if is_unavailable { Exit::Unavailable } else { Exit::Failed };
+        let (first, last) = (body.first_line, body.first_line + body.lines.saturating_sub(1));
+        Err(Failure::new(exit, format!("lines {first} to {last} of {}: {error}{hint}", self.name)))
+    }
+
+    /// Says how to continue after a failure without counting anything twice.
+    pub fn how_to_continue(&self, ledger: &Ledger) -> String {
+        let Arguments { cuts: planned, resume_at, fields, .. } = self.arguments;
+        let mut cuts = ledger.open_cuts().unwrap_or_default();
+        cuts.extend(planned.iter().filter(|line| cuts.last().is_none_or(|last| *line > last)).collect::<Vec<_>>());
+        let first_open = if planned.is_empty() { ledger.first_open() } else { ledger.first_open().max(*resume_at) };
+        let cuts = cuts.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
+        let cuts = if cuts.is_empty() { cuts } else { format!(" --cuts {cuts}") };
+        let flags = self.same_requests(&format!(" --resume-at {first_open}{cuts}"));
+        format!("To go on without counting anything twice, send the same input again with\n  {flags}{}", fields.flags())
+    }
+
+    /// The flags with which the same input makes the same requests. `resume`: those that say from which one on.
+    pub fn same_requests(&self, resume: &str) -> String {
+        let format = if self.arguments.body_format == BodyFormat::Binary { " --format binary" } else { "" };
+        let lines =
+            self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {}", quoted(&lines.text)));
+        let producer = quoted(&self.sender.producer);
+        format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.arguments.body_bytes)
+    }
+}

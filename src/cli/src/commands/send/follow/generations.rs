@@ -1,0 +1,217 @@
+//! Keeps each generation of a log together with the file that has it now, through renaming, copying, truncating and compressing.
+
+use super::log_file::{self, History, LogFile, Name};
+use super::track::{Fit, Track};
+use crate::process::tell;
+use hourmark_readers::Plan;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the directory is looked at although the log's own file is still the same.
+const SURVEY_EVERY: Duration = Duration::from_secs(1);
+
+/// How long a file that has left the directory is read on after its last line: its writer may not have noticed.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// Generations without a file that are remembered: one may turn up again, compressed.
+const LOST_MAX: usize = 16;
+
+/// A generation, and what this process knows of it.
+pub struct Generation {
+    pub track: Track,
+    pub file: Option<LogFile>,
+    pub plan: Option<Plan>,
+    pub read_at: Instant,
+    /// Since when its next lines wait for a quote to be closed.
+    pub held_since: Option<Instant>,
+    /// Since when no file in the directory is seen to have it.
+    missed_since: Option<Instant>,
+}
+
+/// The generations of a log, the oldest first.
+pub struct Generations {
+    log: PathBuf,
+    history: History,
+    pub all: Vec<Generation>,
+    /// Rotated files that belong to no generation, and since when they are seen.
+    strangers: Vec<(u64, Instant)>,
+    /// When the directory was looked at, and the inode at the log's path then.
+    surveyed: Option<(Instant, Option<u64>)>,
+}
+
+impl Generation {
+    fn new(track: Track, file: Option<LogFile>) -> Generation {
+        Generation { track, file, plan: None, read_at: Instant::now(), held_since: None, missed_since: None }
+    }
+
+    /// Whether a file with its inode still has it.
+    fn is_still_in(&self, file: &mut LogFile) -> bool {
+        let is_unchanged =
+            file.is_compressed && file.length().ok().is_some_and(|length| Some(length) == self.track.read_up_at);
+        (is_unchanged && self.track.begins_like(file))
+            || self.track.fit(file) == Fit::Whole
+            || (!file.is_current && self.track.fit(file) == Fit::Start)
+    }
+}
+
+impl Generations {
+    pub fn new(log: PathBuf, history: History, tracks: &[Track]) -> Generations {
+        // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
+        let known = tracks.iter().filter(|track| track.has_events);
+        let all = known.map(|track| Generation::new(track.clone(), None)).collect();
+        Generations { log, history, all, strangers: Vec::new(), surveyed: None }
+    }
+
+    pub fn tracks(&self) -> Vec<Track> {
+        self.all.iter().map(|generation| generation.track.clone()).collect()
+    }
+
+    /// Has the next call of [`Generations::survey`] look at the directory.
+    pub fn doubt(&mut self) {
+        self.surveyed = None;
+    }
+
+    /// Finds the file of each generation, and new generations, if that is due.
+    pub fn survey(&mut self) -> io::Result<()> {
+        let current = self.log.metadata().ok().map(|file| file.ino());
+        if self.surveyed.is_some_and(|(at, inode)| at.elapsed() < SURVEY_EVERY && inode == current) {
+            return Ok(());
+        }
+        self.surveyed = Some((Instant::now(), current));
+        let inodes: Vec<u64> = self.all.iter().map(|generation| generation.track.inode).collect();
+        let mut files = log_file::open_all(&self.log, &self.history, &inodes)?;
+        let mut unplaced: Vec<usize> = (0..self.all.len()).rev().collect();
+        unplaced.retain(|number| !self.find_by_inode(*number, &mut files));
+        for fit in [Fit::Whole, Fit::Start] {
+            unplaced.retain(|number| !self.find_by_content(*number, fit, &mut files));
+        }
+        for (number, generation) in self.all.iter_mut().enumerate() {
+            generation.missed_since =
+                unplaced.contains(&number).then(|| generation.missed_since.unwrap_or_else(Instant::now));
+        }
+        let mut lost = 0;
+        for number in unplaced {
+            let Generation { track, file, read_at, missed_since, .. } = &mut self.all[number];
+            file.take_if(|file| {
+                read_at.elapsed() > GRACE
+                    || files.iter().any(|other| other.inode == file.inode)
+                    || track.fit(file) != Fit::Whole
+            });
+            file.iter_mut().for_each(|file| file.is_current = false);
+            // A look while rotation renames all files misses many. If they were forgotten, they would be read again.
+            let is_gone = missed_since.is_some_and(|since| since.elapsed() > GRACE);
+            let is_missed = missed_since.is_some_and(|since| since.elapsed() >= SURVEY_EVERY);
+            if file.is_none() && is_missed && track.has_events && !std::mem::replace(&mut track.is_finished, true) {
+                tell(format_args!(
+                    "warning: {} was rotated to a file that is not found: if that has more than {} lines, the others are not counted",
+                    self.log.display(),
+                    track.lines
+                ));
+            }
+            lost += usize::from(file.is_none() && is_gone);
+            if file.is_none() && (!track.has_events || (is_gone && lost > LOST_MAX)) {
+                self.all.remove(number);
+            }
+        }
+        self.adopt(files);
+        Ok(())
+    }
+
+    fn find_by_inode(&mut self, number: usize, files: &mut Vec<LogFile>) -> bool {
+        let generation = &mut self.all[number];
+        let Some(place) = files.iter().position(|file| file.inode == generation.track.inode) else { return false };
+        match &mut generation.file {
+            // A compressed file does not change, and the one that is open knows where it is read.
+            Some(open) if open.is_compressed && open.inode == files[place].inode => {
+                let found = files.remove(place);
+                (open.path, open.name) = (found.path, found.name);
+            }
+            _ => {
+                if !generation.is_still_in(&mut files[place]) {
+                    return false;
+                }
+                generation.file = Some(files.remove(place));
+            }
+        }
+        true
+    }
+
+    fn find_by_content(&mut self, number: usize, fit: Fit, files: &mut Vec<LogFile>) -> bool {
+        let Generation { track, file, .. } = &mut self.all[number];
+        let has_it =
+            |file: &mut LogFile| track.has_events && (fit == Fit::Whole || !file.is_current) && track.fit(file) == fit;
+        let Some(found) = files.iter_mut().position(has_it).map(|place| files.remove(place)) else { return false };
+        (track.inode, track.read_up_at) = (found.inode, None);
+        *file = Some(found);
+        true
+    }
+
+    /// Whether rotation has given a name. That it numbers files before their extension is known once a generation has turned up so.
+    fn is_rotated(&mut self, name: Name) -> bool {
+        let shows_it = |Generation { track, file, .. }: &mut Generation| {
+            track.has_events
+                && file
+                    .as_mut()
+                    .is_some_and(|file| file.name == name && (file.is_compressed || track.fit(file) == Fit::Whole))
+        };
+        name == Name::Rotated || (name != Name::Other && self.all.iter_mut().any(shows_it))
+    }
+
+    /// Begins generations for files that have none.
+    fn adopt(&mut self, files: Vec<LogFile>) {
+        let before = std::mem::take(&mut self.strangers);
+        for mut file in files {
+            if !file.is_current {
+                // It was rotated while nobody looked, or it is a copy of a generation that is known. By the second look the log's own
+                // file has been read, so that a copy of it is told by its start.
+                let since = before
+                    .iter()
+                    .find(|(inode, _)| *inode == file.inode)
+                    .map_or_else(Instant::now, |(_, since)| *since);
+                let is_empty = file.length().is_ok_and(|length| length == 0);
+                if is_empty
+                    || since.elapsed() < SURVEY_EVERY
+                    || !self.is_rotated(file.name)
+                    || self.history.has(&mut file)
+                    || self.all.iter().any(|known| known.track.has_events && known.track.begins_like(&mut file))
+                {
+                    self.strangers.extend((!is_empty).then_some((file.inode, since)));
+                    continue;
+                }
+            }
+            self.all.push(Generation::new(Track::of(&file), Some(file)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generations_that_one_look_misses_are_not_forgotten() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut read = Track::default();
+        read.advance(b"an event\n");
+        read.has_events = true;
+        let mut generations =
+            Generations::new(directory.path().join("app.log"), History::default(), &vec![read; 3 * LOST_MAX]);
+        generations.survey().unwrap();
+        assert_eq!(generations.tracks().len(), 3 * LOST_MAX);
+    }
+
+    #[test]
+    fn a_file_that_has_got_the_inode_of_an_unread_generation_is_not_read_as_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let other = directory.path().join("other.log");
+        std::fs::write(&other, "lines of something else\n").unwrap();
+        let mut unread = Track::default();
+        unread.inode = other.metadata().unwrap().ino();
+        let mut generations = Generations::new(directory.path().join("app.log"), History::default(), &[unread]);
+        generations.survey().unwrap();
+        assert!(generations.all.is_empty());
+    }
+}

@@ -1,0 +1,253 @@
+//! `hourmark send --follow`: sends the lines of a growing log, each once, through its rotation and through restarts.
+//!
+//! One request is in flight at a time. Before it is sent, its body and the position behind its lines are made durable together
+//! ([`state`]). After a crash that body is sent again under the same sequence, so it counts once whether it had arrived or not, and
+//! reading goes on behind it. Which file has the lines behind that position by then is found by content ([`generations`]).
+
+mod forms;
+mod generations;
+mod log_file;
+mod state;
+mod track;
+
+use super::Arguments;
+use super::chunk::{Body, LINES_MAX};
+use super::ledger::Ledger;
+use super::report::Report;
+use super::sender::Sender;
+use crate::body_format::BodyFormat;
+use crate::failure::{Exit, Failure, Outcome};
+use crate::process::tell;
+use crate::signals::Signals;
+use forms::Forms;
+use generations::{Generation, Generations};
+use hourmark_client::{Client, Error, Receipt};
+use hourmark_readers::ndjson::LINE_BYTES_MAX;
+use hourmark_readers::{Plan, Records};
+use log_file::History;
+use state::{Pending, Sample, State, Store};
+use std::cell::Cell;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+use track::Fit;
+
+/// How often the log is looked at, unless there is a backlog.
+const POLL: Duration = Duration::from_millis(100);
+
+/// How long the request in flight may take after a signal. If that is too short, it is sent again at the next start.
+const LAST_REQUEST: Duration = Duration::from_secs(5);
+
+/// Bytes that are read at a time: a line of the longest kind, with CR and LF.
+const READ_BYTES: usize = LINE_BYTES_MAX + 2;
+
+/// How long the lines below an open quote wait for it to be closed.
+const HELD_MAX: Duration = Duration::from_secs(1);
+
+/// Follows a log until a signal comes. Returns the producer.
+pub async fn run(
+    arguments: &Arguments,
+    client: &Client,
+    ledger: &mut Ledger,
+    report: &mut Report,
+) -> Result<String, Failure> {
+    let mut signals = Signals::new()?;
+    let given = &arguments.files[0];
+    let log =
+        absolute(given).map_err(|error| Failure::new(Exit::Usage, format!("opening {}: {error}", given.display())))?;
+    let path = arguments.state.clone().or_else(|| state::usual_path(&log));
+    let path = path.ok_or_else(|| {
+        Failure::new(Exit::Usage, "there is no home directory to remember the position in: give --state FILE")
+    })?;
+    let (store, state) =
+        Store::open(&path).map_err(|error| Failure::io(format!("opening the state {}", path.display()), &error))?;
+    let state = match state {
+        Some(state) => state,
+        None => {
+            let history = History::of(&log).map_err(|error| Failure::io(log.display(), &error))?;
+            State {
+                producer: super::new_producer(),
+                sequence: 0,
+                pending: None,
+                history,
+                sample: Sample::default(),
+                tracks: Vec::new(),
+            }
+        }
+    };
+    let missing = if log.exists() { "" } else { ", which is not there yet" };
+    tell(format_args!("following {}{missing}; the position is kept in {}", given.display(), store.path.display()));
+    let generations = Generations::new(log, state.history.clone(), &state.tracks);
+    let sender = arguments.sender(client, state.producer.clone());
+    let mut follower =
+        Follower { arguments, sender, store, state, generations, ledger, report, forms: Forms::new(arguments) };
+    follower.save()?;
+    let is_ending = Cell::new(false);
+    let ending = async {
+        signals.next().await;
+        is_ending.set(true);
+        let _ = timeout(LAST_REQUEST, signals.next()).await;
+    };
+    tokio::select! {
+        outcome = follower.follow(&is_ending) => outcome?,
+        () = ending => tell("the last request has no answer yet: the next start sends it again"),
+    }
+    Ok(follower.state.producer)
+}
+
+/// The path with its directory resolved. The file itself may be a link that rotation moves.
+fn absolute(log: &Path) -> io::Result<PathBuf> {
+    let log = std::path::absolute(log)?;
+    let (directory, name) =
+        log.parent().zip(log.file_name()).filter(|_| !log.is_dir()).ok_or(io::ErrorKind::IsADirectory)?;
+    Ok(directory.canonicalize()?.join(name))
+}
+
+struct Follower<'a> {
+    arguments: &'a Arguments,
+    sender: Sender<'a>,
+    store: Store,
+    state: State,
+    generations: Generations,
+    ledger: &'a mut Ledger,
+    report: &'a mut Report,
+    forms: Forms<'a>,
+}
+
+impl Follower<'_> {
+    async fn follow(&mut self, is_ending: &Cell<bool>) -> Outcome {
+        if self.state.pending.is_some() {
+            // Its lines are not known any more.
+            let receipt = Receipt { errors: Vec::new(), ..self.deliver().await? };
+            self.ledger.answer(0, 1, 0, receipt);
+        }
+        loop {
+            // After a signal, what the log has by now is still read once.
+            let is_last = is_ending.get();
+            self.generations.survey().map_err(|error| Failure::io(self.arguments.files[0].display(), &error))?;
+            let mut has_backlog = false;
+            for number in 0..self.generations.all.len() {
+                if let Some((body, plan)) = self.read(number, is_last)? {
+                    has_backlog |= 2 * body.bytes.len() > READ_BYTES || 2 * body.lines as usize > LINES_MAX;
+                    self.send(body, &plan).await?;
+                }
+            }
+            if is_last {
+                return self.save();
+            }
+            sleep(if has_backlog { Duration::ZERO } else { POLL }).await;
+        }
+    }
+
+    /// The next whole records of a generation. Its track is moved behind them, in memory. `is_last`: no later call will read on.
+    fn read(&mut self, number: usize, is_last: bool) -> Result<Option<(Body, Plan)>, Failure> {
+        let Generation { track, file: Some(file), plan, read_at, held_since, .. } = &mut self.generations.all[number]
+        else {
+            return Ok(None);
+        };
+        let name = file.path.display().to_string();
+        let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
+        let length = file.length().map_err(failed)?;
+        if track.read_up_at == Some(length) && track.is_finished && !file.is_current {
+            return Ok(None);
+        }
+        if plan.is_none() {
+            *plan = self.forms.plan(file, track.header_at, &mut self.state.sample)?;
+        }
+        let bytes = if plan.is_some() { file.bytes(track.offset, READ_BYTES).map_err(failed)? } else { Vec::new() };
+        // Checked after reading: if the file was truncated meanwhile, these bytes are of another generation.
+        if !file.is_compressed && track.fit(file) != Fit::Whole {
+            if file.is_current {
+                self.generations.doubt();
+            }
+            return Ok(None);
+        }
+        // A writer that does not append leaves a hole when its file is truncated.
+        let skipped = match track.is_mid_line {
+            true => memchr::memchr(b'\n', &bytes).map_or(bytes.len(), |end| end + 1),
+            false => bytes.iter().take_while(|byte| **byte == 0).count(),
+        };
+        if skipped > 0 {
+            track.is_mid_line &= bytes[skipped - 1] != b'\n';
+            track.advance(&bytes[..skipped]);
+            return Ok(None);
+        }
+        let Some(known) = plan.clone() else { return Ok(None) };
+        let is_over = is_last || !file.is_current || held_since.is_some_and(|since| since.elapsed() >= HELD_MAX);
+        let Records { lines, used, is_before_header } = records(&known, &bytes, is_over);
+        if is_before_header {
+            (track.header_at, *plan) = (Some(track.offset + used as u64), None);
+        } else if used == 0 {
+            if !bytes.is_empty() && !file.is_current {
+                tell(format_args!("line {} of {name} has no end, and counts when it gets one", track.lines + 1));
+            }
+            *held_since = bytes.contains(&b'\n').then(|| held_since.unwrap_or_else(Instant::now));
+            (track.read_up_at, track.is_finished) = (Some(length), !file.is_current);
+        }
+        if used == 0 {
+            return Ok(None);
+        }
+        let first_line = track.lines + 1;
+        track.advance(&bytes[..used]);
+        track.has_events = track.has_events || known.layout.encode(&lines).events > 0;
+        (track.is_mid_line, track.read_up_at, track.is_finished) = (bytes[used - 1] != b'\n', None, false);
+        (*read_at, *held_since) = (Instant::now(), None);
+        Ok(Some((Body { bytes: lines.into(), first_line, lines: track.lines + 1 - first_line }, known)))
+    }
+
+    async fn send(&mut self, body: Body, plan: &Plan) -> Outcome {
+        let prepared = self.sender.prepare(body.bytes.clone(), &plan.layout).await;
+        self.state.pending =
+            Some(Pending { body: prepared.bytes.clone(), is_batch: prepared.format == BodyFormat::Binary });
+        self.save()?;
+        let receipt = prepared.receipt(self.deliver().await?)?;
+        self.report.begin(None, &plan.layout, None);
+        self.report.answered(self.ledger.first_open(), &body, receipt, self.ledger.totals.bytes, self.ledger)
+    }
+
+    /// Sends the pending request until it is answered: a log outlives any outage.
+    async fn deliver(&mut self) -> Result<Receipt, Failure> {
+        let Pending { body, is_batch } = self.state.pending.clone().expect("the callers have seen it");
+        let format = if is_batch { BodyFormat::Binary } else { BodyFormat::Ndjson };
+        let receipt = loop {
+            self.sender.progressed_at.set(Instant::now());
+            match self.sender.request(self.state.sequence, body.clone(), format).await {
+                Ok(receipt) => break receipt,
+                Err(error @ Error::Unavailable { .. }) => tell(format_args!("{error}; trying on")),
+                Err(error @ Error::Unreachable { .. }) => return Err(error.into()),
+                Err(error) => {
+                    return Err(Failure::new(
+                        Exit::Failed,
+                        format!("{error}\nThe next start sends these lines again."),
+                    ));
+                }
+            }
+        };
+        (self.state.pending, self.state.sequence) = (None, self.state.sequence + 1);
+        self.save()?;
+        Ok(receipt)
+    }
+
+    fn save(&mut self) -> Outcome {
+        self.state.tracks = self.generations.tracks();
+        self.store
+            .save(&self.state)
+            .map_err(|error| Failure::io(format!("writing the state {}", self.store.path.display()), &error))
+    }
+}
+
+/// The whole records at the start of these bytes. `is_over`: a quote that is open at the end of the file is not waited for.
+fn records(plan: &Plan, bytes: &[u8], is_over: bool) -> Records {
+    let is_full = bytes.len() == READ_BYTES;
+    match memchr::memchr_iter(b'\n', bytes).take(LINES_MAX).last() {
+        Some(end) => match plan.records(&bytes[..=end], is_over && !is_full && !bytes[end + 1..].contains(&b'\n')) {
+            // A quote that nothing closes must not hold the log up.
+            Records { used: 0, .. } if is_full => plan.records(&bytes[..=end], true),
+            records => records,
+        },
+        // It is refused as too long.
+        None if is_full => Records { lines: bytes.to_vec(), used: bytes.len(), is_before_header: false },
+        None => Records::default(),
+    }
+}

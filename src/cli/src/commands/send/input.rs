@@ -1,0 +1,158 @@
+//! Opens an input, finds out what it is, and gives it as one record a line.
+
+use super::fields::Fields;
+use super::parquet::Rows;
+use super::pipe::{Stop, is_stop};
+use super::source::Source;
+use crate::failure::{Exit, Failure};
+use crate::process::{quoted, tell};
+use hourmark_readers::{ColumnsChange, HEAD_BYTES, PARQUET_MAGIC, Plan, Unread, recognise};
+use std::fs::File;
+use std::io::{self, Cursor, Read};
+use std::path::Path;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+
+/// Lines of a live input after which it is given up if none is an event. Programs print other lines when they start.
+pub const LINES_WITHOUT_EVENT_MAX: usize = 100;
+
+/// Parquet is read from its end, so a pipe of it is held in memory.
+const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
+
+/// An input that is recognised.
+pub struct Input {
+    /// One record a line.
+    pub lines: Box<dyn Read + Send>,
+    pub plan: Plan,
+    /// See [`Source::position`].
+    pub position: Arc<AtomicU64>,
+    /// The length of a regular file.
+    pub length: Option<u64>,
+    /// Set once `lines` have ended early, at a header with other columns.
+    pub change: Arc<OnceLock<ColumnsChange>>,
+}
+
+/// Ends where the columns change, so that every command sees the same events before that.
+struct UntilChange(Box<dyn Read + Send>, Arc<OnceLock<ColumnsChange>>);
+
+impl Read for UntilChange {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).or_else(|error| {
+            let change = ColumnsChange::of(&error).ok_or(error)?;
+            self.1.get_or_init(|| change);
+            Ok(0)
+        })
+    }
+}
+
+/// What messages call an input.
+pub fn name_of(path: Option<&Path>) -> String {
+    path.filter(|path| *path != Path::new("-")).map_or("stdin".into(), |path| path.display().to_string())
+}
+
+/// The plan for an input, or the one message about it. `has_more`: it is text that goes on after the lines that were judged.
+pub fn plan_or_failure(
+    recognised: Result<Plan, Unread>,
+    name: &str,
+    fields: &Fields,
+    has_more: bool,
+) -> Result<Plan, Failure> {
+    match recognised {
+        Ok(plan) => Ok(plan),
+        Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
+        Err(Unread { message, plan }) => {
+            let hint = match plan {
+                Some(_) => "\nIf later lines are better, --keep-going reads on.",
+                None if has_more => "; if NDJSON follows these first lines, --keep-going reads on to it",
+                None => "",
+            };
+            Err(Failure::new(Exit::Failed, format!("{name} is not read: {message}{hint}")))
+        }
+    }
+}
+
+/// Why a live input of so many lines is not read yet, if that is worth saying.
+pub fn waiting(recognised: &Result<Plan, Unread>, name: &str, lines: usize) -> Option<String> {
+    match recognised {
+        Ok(plan) => plan.vague.as_ref().map(|field| {
+            format!(
+                "waiting for more lines of {name} to show the response time; if it is {field}, give --value {}",
+                quoted(field)
+            )
+        }),
+        Err(unread) => (lines > 1).then(|| format!("waiting for an event in {name}; so far {unread}")),
+    }
+}
+
+impl Input {
+    /// Opens a file, or stdin for `None` and `-`, and says what it is taken for. A pipe is live if there is a `stop`.
+    pub fn open(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
+        let name = name_of(path);
+        let source = Source::open_until(path, stop);
+        let Source { mut reader, position, length, is_compressed } =
+            source.map_err(|error| Failure::new(Exit::Usage, format!("opening {name}: {error}")))?;
+        let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
+        let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
+        let (lines, plan) = if head.starts_with(PARQUET_MAGIC) {
+            let rows = match path.filter(|_| length.is_some() && !is_compressed) {
+                Some(path) => File::open(path).and_then(Rows::new),
+                None => whole(head, reader).and_then(Rows::new),
+            };
+            let (rows, recognised) = rows.and_then(|rows| rows.recognise(&fields.mapping())).map_err(failed)?;
+            let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
+            (lines, plan_or_failure(recognised, &name, fields, false)?)
+        } else {
+            let is_cut = head.len() == HEAD_BYTES
+                || (length.is_none() && memchr::memchr_iter(b'\n', &head).count() >= LINES_WITHOUT_EVENT_MAX);
+            let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
+            (plan.lines(Cursor::new(head).chain(reader)), plan)
+        };
+        plan.describe().into_iter().for_each(|what| tell(format_args!("reading {name} as {what}")));
+        let change = Arc::<OnceLock<ColumnsChange>>::default();
+        Ok(Input { lines: Box::new(UntilChange(lines, change.clone())), plan, position, length, change })
+    }
+}
+
+/// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
+fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, Unread>)> {
+    let (mapping, mut head, mut tried, mut has_told) = (fields.mapping(), Vec::new(), 0, false);
+    loop {
+        let missing = HEAD_BYTES - head.len();
+        let (is_last, is_whole) = match reader.take(missing as u64).read_to_end(&mut head) {
+            Ok(read) => (true, read < missing),
+            Err(error) if is_stop(&error) => (true, false),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            Err(_) if head.len() == tried || head.starts_with(PARQUET_MAGIC) => continue,
+            Err(_) => (false, false),
+        };
+        tried = head.len();
+        let (recognised, lines) = (recognise(&head, is_whole, &mapping), memchr::memchr_iter(b'\n', &head).count());
+        match &recognised {
+            _ if is_last => {}
+            Ok(plan) if plan.has_event && (plan.vague.is_none() || lines >= LINES_WITHOUT_EVENT_MAX) => {}
+            Err(_) if lines >= LINES_WITHOUT_EVENT_MAX => {}
+            _ if !has_told && let Some(why) = waiting(&recognised, name, lines) => {
+                has_told = true;
+                tell(why);
+                continue;
+            }
+            _ => continue,
+        }
+        return Ok((head, recognised));
+    }
+}
+
+fn whole(mut bytes: Vec<u8>, reader: impl Read) -> io::Result<bytes::Bytes> {
+    let mut rest = reader.take(PIPED_PARQUET_BYTES_MAX);
+    while let Err(error) = rest.read_to_end(&mut bytes) {
+        if error.kind() != io::ErrorKind::WouldBlock {
+            return Err(error);
+        }
+    }
+    match bytes.len() as u64 > PIPED_PARQUET_BYTES_MAX {
+        true => {
+            Err(io::Error::other("Parquet of more than 256 MiB is read from a file only, and not compressed again"))
+        }
+        false => Ok(bytes.into()),
+    }
+}

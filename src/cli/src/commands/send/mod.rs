@@ -1,0 +1,386 @@
+//! `hourmark send`: sends a file or a stream of events to a cluster, which counts each exactly once.
+//!
+//! ```text
+//!   Source ── Input ── Chunker ── bodies ── (batches) ──▶ up to `--connections` requests at a time ──▶ Ledger ──▶ Report
+//! ```
+//!
+//! All requests for an input have the same producer, and the position of their body in it as sequence. So a request whose answer
+//! was lost can be sent again, to any server, and counts once. The same holds for a whole run that is repeated with the same
+//! `--producer`. That of a file comes from its content, so a file that is sent twice counts once.
+
+mod advice;
+mod chunk;
+mod encode;
+mod fields;
+mod flow;
+mod follow;
+mod input;
+mod ledger;
+mod lines;
+mod parquet;
+mod pipe;
+mod rejects;
+mod report;
+mod sender;
+mod source;
+
+pub use chunk::{Chunker, Piece};
+pub use fields::Fields;
+pub use input::Input;
+pub use source::Source;
+
+use crate::body_format::BodyFormat;
+use crate::connection::{Connection, timeout};
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output;
+use crate::output::Output;
+use crate::process::{quoted, tell};
+use crate::signals::Signals;
+use bytes::Bytes;
+use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
+use flow::{Flow, SENT_BEFORE};
+use hourmark_client::Client;
+use hourmark_model::domain::{ProducerId, format_bytes, parse_bytes};
+use hourmark_readers::ColumnsChange;
+use ledger::{Ledger, Totals};
+use lines::Selected;
+use pipe::Stop;
+use rejects::Written;
+use report::Report;
+use sender::{Compression, Sender};
+use std::cell::Cell;
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Send events from files, stdin or a growing log
+///
+/// The input is recognised by its content, plain or compressed with gzip or zstd: NDJSON as in the example below, other
+/// JSON, CSV, Parquet, results of JMeter, k6, Gatling and Locust, access logs, OTLP traces. A line on stderr says what it
+/// was taken for.
+///
+/// Requests without an answer are sent again, to the next server if there are several, until --timeout has passed
+/// without progress; each event counts once all the same. Prints accepted, duplicate (counted before) and rejected on
+/// stdout; rejected lines go to stderr with number and reason, and the exit code is 1 if there are any.
+///
+/// A file that the same user has sent before, unchanged, is recognised and not counted twice. Input from a pipe is not.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+An event:
+  {\"app_id\": \"checkout\", \"timestamp\": \"2026-11-22T20:15:03.123Z\", \"response_time_ms\": 12.75}
+
+Examples:
+  hourmark send events.ndjson
+  zcat logs-*.gz | hourmark send --server http://10.0.0.5:3600 --server http://10.0.0.6:3600
+  hourmark send events.ndjson.zst --rejects rejected.ndjson -o json
+  hourmark send results.jtl more-results.jtl.gz
+  hourmark send export.csv --app Service --value Took --unit s --timezone Europe/Berlin
+  hourmark send --follow /var/log/nginx/access.log --fixed-app shop
+
+After a run that failed midway, the message tells how to go on without counting anything twice.
+Then look at them: `hourmark top`, or the dashboard at the node's address.")]
+pub struct Arguments {
+    /// The files; - or nothing is stdin
+    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    /// Write rejected lines here instead of stderr, as JSON lines of line, code and message
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    rejects: Option<PathBuf>,
+    /// Write rejected lines here as they were, to be mended and sent alone
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    rejected_lines: Option<PathBuf>,
+    /// Send FILE as it grows, until a signal comes; each line counts once, also across rotation and restarts
+    #[arg(long, requires = "files", conflicts_with_all = ["producer", "again", "lines", "body_bytes", "connections"])]
+    follow: bool,
+    /// Where --follow remembers its position [default: in ~/.local/state/hourmark]
+    #[arg(long, value_name = "FILE", requires = "follow", value_hint = clap::ValueHint::FilePath)]
+    state: Option<PathBuf>,
+    /// Give up after this long without progress
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
+    timeout: Duration,
+    /// Requests in flight at once
+    #[arg(long, value_name = "NUMBER", default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=256))]
+    connections: u16,
+    /// Lines of one request, in bytes before they are encoded or compressed
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = body_bytes)]
+    body_bytes: usize,
+    /// How NDJSON is sent: as the lines it has, or as columnar batches, a tenth of the bytes
+    #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = BodyFormat::Ndjson)]
+    body_format: BodyFormat,
+    /// Compress bodies: this saves network traffic and costs CPU time on both sides
+    #[arg(long, value_name = "HOW", value_enum, default_value_t = Compression::None)]
+    compress: Compression,
+    /// Identity of this run; the same input under the same identity counts once [default: from the file's content]
+    #[arg(long, value_name = "ID", value_parser = producer)]
+    producer: Option<ProducerId>,
+    /// Skip the bodies before this one, to continue a run that failed midway
+    #[arg(long, value_name = "NUMBER", default_value_t = 0, requires = "producer")]
+    resume_at: u64,
+    /// With --resume-at: the lines at which bodies of a pipe began, as the message of the failed run names them
+    #[arg(long, value_name = "LINES", value_delimiter = ',', requires = "resume_at")]
+    cuts: Vec<u64>,
+    /// Count the file even if it was sent before, as after it was erased
+    #[arg(long, conflicts_with = "producer")]
+    again: bool,
+    /// Send only these lines, such as 3,17-20, once they are mended; @FILE: those that --rejects wrote there
+    #[arg(long, value_name = "NUMBERS")]
+    lines: Option<Selected>,
+    #[command(flatten)]
+    fields: Fields,
+}
+
+/// Parses a size that every node accepts, whatever its `body_bytes_max` is.
+fn body_bytes(text: &str) -> Result<usize, String> {
+    let bytes = parse_bytes(text).filter(|bytes| (1..=8 << 20).contains(bytes));
+    bytes.ok_or_else(|| "takes a size from 1B to 8MiB, such as 256KiB".into())
+}
+
+fn producer(text: &str) -> Result<ProducerId, String> {
+    // Blanks at the ends of a header's value are lost.
+    let producer = ProducerId::new(text).filter(|_| text.trim() == text);
+    producer.ok_or_else(|| "takes 1 to 256 bytes without control characters, and no blank at either end".into())
+}
+
+/// Sends all inputs and prints the totals.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    arguments.check()?;
+    let client = arguments.connection.client()?;
+    let stdin = [PathBuf::from("-")];
+    let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
+    let create = |path: &Option<PathBuf>, flag| {
+        path.as_ref().map(|path| Written::create(path, flag, arguments.follow, paths)).transpose()
+    };
+    let mut report =
+        Report::new(create(&arguments.rejects, "--rejects")?, create(&arguments.rejected_lines, "--rejected-lines")?);
+    if arguments.follow {
+        let mut ledger = Ledger::default();
+        let producer = follow::run(arguments, &client, &mut ledger, &mut report).await?;
+        return output::print(&report.finish(&ledger, &producer, arguments.output.format()));
+    }
+    let signals = Signals::new()?;
+    let mut run = Run {
+        arguments,
+        client: &client,
+        signals,
+        report,
+        all: Ledger::default(),
+        producer: String::new(),
+        advice: Vec::new(),
+    };
+    let (mut failure, mut is_any_unread) = (None, false);
+    for (number, path) in (1..).zip(paths) {
+        // A pipe under a given producer is cut by its content alone, so that it makes the same requests each time.
+        let stop = (arguments.producer.is_none() && (path == &stdin[0] || !path.is_file())).then(Stop::default);
+        match run.open(path, stop.clone()).await? {
+            Ok(input) => failure = run.send(path, input, stop).await.err(),
+            Err(unread) if number == paths.len() => failure = Some(unread),
+            Err(unread) => {
+                unread.report();
+                is_any_unread = true;
+            }
+        }
+        if failure.is_some() {
+            let others =
+                paths[number..].iter().map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ");
+            run.advice.extend(
+                (!others.is_empty()).then(|| format!("Not sent yet, and to be sent without those flags: {others}")),
+            );
+            break;
+        }
+    }
+    if !run.producer.is_empty() || failure.as_ref().is_none_or(|failure| failure.exit != Exit::Usage) {
+        output::print(&run.report.finish(&run.all, &run.producer, arguments.output.format()))?;
+    }
+    run.advice.into_iter().for_each(tell);
+    let is_partial = is_any_unread || run.all.totals.rejected > 0;
+    failure.or(is_partial.then(|| Failure::reported(Exit::Failed))).map_or(Ok(()), Err)
+}
+
+impl Arguments {
+    /// Refuses what clap cannot.
+    fn check(&self) -> Outcome {
+        let max = encode::LINES_BYTES_MAX;
+        if self.body_format == BodyFormat::Binary && self.body_bytes > max {
+            let why =
+                format!("--format binary takes --body-bytes up to {}: that fits a batch for sure", format_bytes(max));
+            return Err(Failure::new(Exit::Usage, why));
+        }
+        let for_one = [
+            ("--follow", self.follow),
+            ("--producer", self.producer.is_some()),
+            ("--lines", self.lines.is_some()),
+            ("--rejected-lines", self.rejected_lines.is_some()),
+        ];
+        if let Some((flag, _)) = for_one.iter().find(|(_, is_given)| *is_given && self.files.len() > 1) {
+            return Err(Failure::new(Exit::Usage, format!("{flag} takes one file at a time")));
+        }
+        if !self.cuts.is_sorted_by(|one, next| one < next) {
+            return Err(Failure::new(Exit::Usage, "--cuts takes ascending numbers"));
+        }
+        // Before any is sent: a misspelt name must not leave half of an import.
+        let named = self.files.iter().filter(|path| *path != Path::new("-"));
+        match named.filter_map(|path| Some((path, path.metadata().err()?))).next() {
+            Some((path, error)) if !self.follow => {
+                Err(Failure::new(Exit::Usage, format!("opening {}: {error}", path.display())))
+            }
+            _ if self.follow && self.files[0] == Path::new("-") => {
+                Err(Failure::new(Exit::Usage, "--follow takes a file; a pipe is sent as it comes without it"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn sender<'a>(&self, client: &'a Client, producer: String) -> Sender<'a> {
+        let (format, compression, timeout) = (self.body_format, self.compress, self.timeout);
+        Sender {
+            client,
+            producer,
+            format,
+            compression,
+            timeout,
+            progressed_at: Cell::new(Instant::now()),
+            tasks: tasks(),
+        }
+    }
+}
+
+fn tasks() -> Tasks {
+    Tasks::new(Arc::new(ThreadPool::default()))
+}
+
+fn new_producer() -> String {
+    format!("send-{:032x}", SystemEntropy.next_u128())
+}
+
+/// The producer by which the cluster recognises a file that this user sends again.
+fn producer_of(file: &Path) -> io::Result<String> {
+    Ok(format!("file-{:032x}", source::fingerprint(file, &std::env::var("USER").unwrap_or_default())?))
+}
+
+/// Sends inputs one after the other.
+struct Run<'a> {
+    arguments: &'a Arguments,
+    client: &'a Client,
+    signals: Signals,
+    report: Report,
+    /// The sums of all inputs so far, and the producer of the last.
+    all: Ledger,
+    producer: String,
+    /// What is said after the totals.
+    advice: Vec<String>,
+}
+
+impl Run<'_> {
+    /// The inner error concerns this input alone.
+    async fn open(&mut self, path: &Path, stop: Option<Stop>) -> Result<Result<Input, Failure>, Failure> {
+        if self.arguments.files.is_empty() && io::stdin().is_terminal() {
+            tell("reading events from the terminal, one per line; end with Ctrl-D");
+        }
+        let (tasks, path, fields, its_stop) = (tasks(), path.to_owned(), self.arguments.fields.clone(), stop.clone());
+        let mut opening = std::pin::pin!(tasks.blocking(move || Input::open(Some(&path), &fields, its_stop)));
+        loop {
+            tokio::select! {
+                opened = &mut opening => return Ok(opened),
+                () = self.signals.next() => match stop.as_ref().filter(|stop| !stop.is_set()) {
+                    Some(stop) => stop.set(),
+                    None => return Err(Failure::new(Exit::Failed, "interrupted")),
+                }
+            }
+        }
+    }
+
+    /// The producer that comes from the content of a file, unless the user names one.
+    async fn producer_of(&mut self, file: Option<&Path>) -> Result<Option<String>, Failure> {
+        let Some(file) = file.filter(|_| self.arguments.producer.is_none()) else { return Ok(None) };
+        let (tasks, path) = (tasks(), file.to_owned());
+        tokio::select! {
+            hashed = tasks.blocking(move || producer_of(&path)) => {
+                hashed.map(Some).map_err(|error| Failure::io(format!("reading {}", file.display()), &error))
+            }
+            () = self.signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
+        }
+    }
+
+    async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
+        let (arguments, name, file) = (self.arguments, input::name_of(Some(path)), input.length.map(|_| path));
+        let (is_mapped, learned) = (!input.plan.layout.is_usual(), arguments.fields.with_learned(&input.plan.layout));
+        if is_mapped && arguments.body_bytes > encode::LINES_BYTES_MAX {
+            let max = format_bytes(encode::LINES_BYTES_MAX);
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("{name} is sent in batches, which take --body-bytes up to {max}"),
+            ));
+        }
+        let whole = self.producer_of(file).await?;
+        let of_content = whole.clone().filter(|_| !arguments.again).map(|whole| match &arguments.lines {
+            Some(Selected { lines, .. }) => format!("{whole}-{:016x}", xxh3_64(lines.to_string().as_bytes())),
+            None => whole,
+        });
+        let is_of_content = of_content.is_some();
+        let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
+        self.producer = named.or(of_content).unwrap_or_else(new_producer);
+        let (sender, mut ledger) = (arguments.sender(self.client, self.producer.clone()), Ledger::default());
+        let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
+        self.report.begin(one_of_several, &input.plan.layout, input.length);
+        let flow = Flow { sender: &sender, arguments, name: &name, is_of_content, stop };
+        let change = input.change.clone();
+        let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
+        self.all.add(&ledger);
+        self.report.refused(&ledger.remaining())?;
+        if let Err(failure) = outcome {
+            self.advice.extend((!failure.message.ends_with(SENT_BEFORE)).then(|| flow.how_to_continue(&ledger)));
+            return Err(failure);
+        }
+        if arguments.lines.is_some() && ledger.totals == Totals::default() {
+            return Err(Failure::new(Exit::Usage, format!("{name} has none of the lines that --lines names")));
+        }
+        if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
+            self.advice.push(format!("{name} has no requests in it."));
+        }
+        self.advise(file, &flow, &ledger, &learned);
+        if let Some(producer) = whole.filter(|whole| *whole != sender.producer && ledger.totals.accepted > 0) {
+            // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
+            // A refusal means that it is used already.
+            let _ = Sender { producer, ..sender }.request(0, Bytes::new(), BodyFormat::Ndjson).await;
+        }
+        change.get().map_or(Ok(()), |ColumnsChange { line }| {
+            let servers = arguments.connection.flags();
+            let rest = file.map_or(String::new(), |file| {
+                format!(":\n  tail -n +{line} {} | hourmark send{servers}", quoted(&file.to_string_lossy()))
+            });
+            let why = format!(
+                "the columns change at line {line} of {name}. The lines before it are sent; send the others apart{rest}"
+            );
+            Err(Failure::new(Exit::Failed, why))
+        })
+    }
+
+    fn advise(&mut self, file: Option<&Path>, flow: &Flow<'_>, ledger: &Ledger, learned: &Fields) {
+        let arguments = self.arguments;
+        let in_file = arguments.rejects.as_ref().filter(|_| arguments.files.len() < 2);
+        let in_file = in_file.map(|path| quoted(&format!("@{}", path.display())));
+        let refused = self.report.refused_lines().map(|lines| lines.to_string()).or(in_file);
+        let run = advice::Run {
+            file,
+            flags: arguments.fields.flags() + &arguments.connection.flags(),
+            same_requests: ledger.open_cuts().is_none().then(|| flow.same_requests("")),
+            is_selected: arguments.lines.is_some(),
+            is_resumed: arguments.resume_at > 0,
+            totals: &ledger.totals,
+            refused: refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
+            as_they_were: arguments
+                .rejected_lines
+                .as_deref()
+                .map(|path| (path, learned.flags() + &arguments.connection.flags())),
+            is_any_refused_for_time: self.report.is_any_refused_for_time(),
+        };
+        self.advice.extend(run.advice());
+    }
+}

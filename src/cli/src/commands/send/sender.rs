@@ -1,0 +1,101 @@
+//! Makes a request of some lines, sends it, and gives the receipt for the lines.
+
+use super::chunk::LINES_MAX;
+use super::encode::{Encoded, encode};
+use crate::body_format::BodyFormat;
+use bytes::Bytes;
+use cluster::environment::Tasks;
+use hourmark_client::{Client, Error, Events, Receipt};
+use hourmark_readers::Layout;
+use std::cell::Cell;
+use std::io::{self, Write as _};
+use std::time::Duration;
+use tokio::time::Instant;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Compression {
+    None,
+    Gzip,
+    Zstd,
+}
+
+/// Sends one body and waits for its receipt.
+pub struct Sender<'a> {
+    pub client: &'a Client,
+    pub producer: String,
+    /// Of the usual lines. All others go as batches.
+    pub format: BodyFormat,
+    pub compression: Compression,
+    pub timeout: Duration,
+    /// When a body was last answered, or when the first one was sent after a time without any. The timeout counts from here.
+    pub progressed_at: Cell<Instant>,
+    pub tasks: Tasks,
+}
+
+/// The body of a request.
+pub struct Prepared {
+    pub bytes: Bytes,
+    pub format: BodyFormat,
+    encoded: Option<Encoded>,
+}
+
+impl Prepared {
+    /// The receipt for the lines, of that for the request.
+    pub fn receipt(self, receipt: Receipt) -> Result<Receipt, Error> {
+        let Some(encoded) = self.encoded else { return Ok(receipt) };
+        encoded.receipt(receipt).ok_or_else(|| Error::Foreign {
+            server: "a server".into(),
+            why: "its receipt is not about the events of the batch that was sent".into(),
+        })
+    }
+}
+
+impl Sender<'_> {
+    /// Sends lines. The receipt is the same whether they go as they are or as a batch.
+    pub async fn send(&self, sequence: u64, lines: Bytes, layout: &Layout) -> Result<Receipt, Error> {
+        let mut prepared = self.prepare(lines, layout).await;
+        // Other layouts send an empty batch, too: its sequence tells a run with other bodies that the file was sent before.
+        let receipt = match prepared.encoded.take_if(|encoded| encoded.batch.is_empty() && layout.is_usual()) {
+            Some(encoded) => encoded.without_events(),
+            None => {
+                let receipt = self.request(sequence, prepared.bytes.clone(), prepared.format).await?;
+                prepared.receipt(receipt)?
+            }
+        };
+        self.progressed_at.set(Instant::now());
+        Ok(receipt)
+    }
+
+    pub async fn prepare(&self, lines: Bytes, layout: &Layout) -> Prepared {
+        if layout.is_usual() && self.format == BodyFormat::Ndjson {
+            return Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None };
+        }
+        let layout = layout.clone();
+        let encoded = self.tasks.in_turn(move || encode(lines, layout)).await;
+        Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
+    }
+
+    pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
+        let (body, encoding) = self.compress(body).await;
+        let (media_type, producer) = (format.media_type(), &self.producer);
+        let events = Events { body, media_type, encoding, producer, sequence, errors_max: LINES_MAX };
+        self.client.send(&events, || self.progressed_at.get() + self.timeout).await
+    }
+
+    async fn compress(&self, body: Bytes) -> (Bytes, Option<&'static str>) {
+        let compress: fn(&[u8]) -> io::Result<Vec<u8>> = match self.compression {
+            Compression::None => return (body, None),
+            Compression::Gzip => gzip,
+            Compression::Zstd => |body| zstd::bulk::compress(body, 1),
+        };
+        let encoding = if self.compression == Compression::Gzip { "gzip" } else { "zstd" };
+        let compressed = self.tasks.blocking(move || compress(&body)).await;
+        (compressed.expect("compression into memory cannot fail").into(), Some(encoding))
+    }
+}
+
+fn gzip(body: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(body)?;
+    encoder.finish()
+}

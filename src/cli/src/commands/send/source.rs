@@ -1,0 +1,144 @@
+//! Opens the events to send: a file or stdin, plain or compressed, which the first bytes tell.
+
+use super::pipe::{Pipe, Stop, is_stop};
+use hourmark_readers::{Encoding, compression_of};
+use std::fs::File;
+use std::io::{self, Cursor, Read};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// The bytes that tell a compression.
+const MAGIC_BYTES: usize = 4;
+
+/// A stream of bytes.
+pub struct Source {
+    /// Reads the decompressed stream.
+    pub reader: Box<dyn Read + Send>,
+    /// Bytes read so far, before decompression.
+    pub position: Arc<AtomicU64>,
+    /// Length before decompression, of a regular file with a name.
+    pub length: Option<u64>,
+    pub is_compressed: bool,
+}
+
+impl Source {
+    /// Opens a file, or stdin if the path is `None` or `-`.
+    pub fn open(path: Option<&Path>) -> io::Result<Source> {
+        Source::open_until(path, None)
+    }
+
+    /// Like [`Source::open`]. With `stop` it is read as a live [`Pipe`].
+    pub fn open_until(path: Option<&Path>, stop: Option<Stop>) -> io::Result<Source> {
+        let (file, length) = match path {
+            Some(path) if path != Path::new("-") => {
+                let file = File::open(path)?;
+                let metadata = file.metadata()?;
+                if metadata.is_dir() {
+                    return Err(io::ErrorKind::IsADirectory.into());
+                }
+                (file, metadata.is_file().then_some(metadata.len()))
+            }
+            // Without the buffer of `io::stdin`, whose bytes `poll` would not see.
+            _ => (io::stdin().as_fd().try_clone_to_owned()?.into(), None),
+        };
+        match stop {
+            Some(stop) => Source::new(Pipe::new(file, stop), length),
+            None => Source::new(file, length),
+        }
+    }
+
+    fn new(raw: impl Read + Send + 'static, length: Option<u64>) -> io::Result<Source> {
+        let position = Arc::new(AtomicU64::new(0));
+        let (reader, is_compressed) = decompressed(Counted { raw, position: position.clone() })?;
+        Ok(Source { reader, position, length, is_compressed })
+    }
+}
+
+/// The content of a stream, and whether it is compressed.
+pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn Read + Send>, bool)> {
+    let mut start = Vec::new();
+    while let Err(error) = (&mut raw).take((MAGIC_BYTES - start.len()) as u64).read_to_end(&mut start) {
+        match error.kind() {
+            io::ErrorKind::WouldBlock => {}
+            _ if is_stop(&error) => break,
+            _ => return Err(error),
+        }
+    }
+    let compression = compression_of(&start);
+    let whole = Cursor::new(start).chain(raw);
+    Ok(match compression {
+        Encoding::Gzip => (Box::new(flate2::read::MultiGzDecoder::new(whole)), true),
+        Encoding::Zstd => (Box::new(zstd::stream::read::Decoder::new(whole)?), true),
+        Encoding::Identity => (Box::new(whole), false),
+    })
+}
+
+/// A hash of a file's bytes and of `more`.
+pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
+    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Xxh3Default::new(), vec![0; 256 << 10]);
+    while let count @ 1.. = file.read(&mut buffer)? {
+        hasher.update(&buffer[..count]);
+    }
+    hasher.update(more.as_bytes());
+    Ok(hasher.digest128())
+}
+
+/// Counts the bytes that are read.
+struct Counted<R> {
+    raw: R,
+    position: Arc<AtomicU64>,
+}
+
+impl<R: Read> Read for Counted<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.raw.read(buffer)?;
+        self.position.fetch_add(count as u64, Ordering::Relaxed);
+        Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write as _;
+
+    fn read(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+        let length = bytes.len() as u64;
+        let mut source = Source::new(Cursor::new(bytes), None)?;
+        let mut read = Vec::new();
+        source.reader.read_to_end(&mut read)?;
+        assert_eq!(source.position.load(Ordering::Relaxed), length);
+        Ok(read)
+    }
+
+    fn gzip(bytes: &[u8]) -> Vec<u8> {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    }
+
+    #[test]
+    fn plain_gzip_and_zstd_are_told_apart_by_content() {
+        for plain in [b"".as_slice(), b"x", b"{\"a\":1}\n{\"a\":2}\n"] {
+            assert_eq!(read(plain.to_vec()).unwrap(), plain);
+            assert_eq!(read(gzip(plain)).unwrap(), plain);
+            assert_eq!(read(zstd::encode_all(plain, 1).unwrap()).unwrap(), plain);
+        }
+    }
+
+    #[test]
+    fn concatenated_streams_are_one() {
+        assert_eq!(read([gzip(b"a\n"), gzip(b"b\n")].concat()).unwrap(), b"a\nb\n");
+        let frames = [zstd::encode_all(&b"a\n"[..], 1).unwrap(), zstd::encode_all(&b"b\n"[..], 1).unwrap()].concat();
+        assert_eq!(read(frames).unwrap(), b"a\nb\n");
+    }
+
+    #[test]
+    fn a_stream_that_is_cut_short_is_an_error() {
+        let whole = gzip(&b"some text that is long enough\n".repeat(100));
+        assert!(read(whole[..whole.len() - 9].to_vec()).is_err());
+    }
+}

@@ -1,0 +1,183 @@
+//! `hourmark start`: runs one node until it is told to stop.
+
+use crate::failure::{Exit, Failure, Outcome};
+use crate::process::{cores, tell, unless_empty};
+use crate::signals::Signals;
+use clap::{Arg, ArgAction, ArgMatches};
+use cluster::environment::{self, Environment};
+use hourmark_config::{Config, Flags, SETTINGS, Setting, telemetry};
+use hourmark_store::Engine;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::io::AsyncReadExt as _;
+
+/// Run a node
+///
+/// With a new directory, the node creates a cluster of its own. With --join, it joins the cluster of that member, which then
+/// keeps up to three copies of everything. If several new nodes get the same --join with the addresses of all of them, they
+/// create one cluster together. A node that has run before continues where it was. Once the node serves, it prints one line
+/// `ready node=… http=… cluster=…` on stderr. SIGTERM or Ctrl-C hands leadership over, flushes and exits 0; a second signal
+/// exits at once. Exit code 5: the node was removed from its cluster, and will exit again if it is started.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark start --data-dir n1
+  hourmark start --data-dir n2 --join 127.0.0.1:3601 \\
+      --http-addr 127.0.0.1:3610 --cluster-addr 127.0.0.1:3611
+  hourmark start --data-dir n3 --join 127.0.0.1:3601 \\
+      --http-addr 127.0.0.1:3620 --cluster-addr 127.0.0.1:3621
+
+Each setting: the flag, else HOURMARK_* in the environment, else the file of --config, else the
+default. -h lists the usual settings, --help all of them.")]
+pub struct Arguments {
+    /// A TOML file of settings, one key per flag: data_dir = "n1"
+    #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CONFIG"), hide_env_values = true)]
+    config: Option<PathBuf>,
+    /// Trust a data directory that was copied or restored from a backup. Needed only if not all other nodes can say that this
+    /// node has not run since, or if all nodes were restored from backups of different moments: then give it to each
+    #[arg(long)]
+    restored: bool,
+    /// Stop when stdin ends, so that a node does not outlive the process that started it
+    #[arg(long, hide = true)]
+    exit_with_parent: bool,
+    #[command(flatten)]
+    settings: SettingFlags,
+}
+
+/// The flags of all settings, made from [`SETTINGS`].
+#[derive(Debug, Default)]
+struct SettingFlags(Flags);
+
+impl clap::Args for SettingFlags {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command.args(SETTINGS.iter().map(flag))
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for SettingFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let given = SETTINGS.iter().filter_map(|setting| {
+            let values = matches.get_many::<String>(setting.name)?;
+            Some((setting.name, values.cloned().collect()))
+        });
+        Ok(SettingFlags(given.collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+fn flag(setting: &'static Setting) -> Arg {
+    let default = match setting.default_text() {
+        text if text.is_empty() => setting.empty_default.replace('`', ""),
+        text => text,
+    };
+    let what = setting.what.replace('`', "");
+    let help = format!("{} [default: {default}]", what.trim_end_matches('.'));
+    let long_help = format!(
+        "{what}\n\nTakes {}.\n[env: {}] [default: {default}]",
+        setting.limit().replace('`', ""),
+        setting.variable()
+    );
+    let argument = Arg::new(setting.name);
+    let argument = if setting.is_switch() { argument.num_args(0..=1).default_missing_value("true") } else { argument };
+    argument
+        .long(setting.name.replace('_', "-"))
+        .value_name(setting.placeholder())
+        .help(help)
+        .long_help(long_help)
+        .hide_short_help(!setting.is_basic)
+        .allow_hyphen_values(setting.is_quantity() || setting.is_secret())
+        .action(if setting.is_list() { ArgAction::Append } else { ArgAction::Set })
+}
+
+/// Loads the configuration and runs the node on its own runtime.
+pub fn run(arguments: &Arguments) -> Outcome {
+    let environment = |name: &str| std::env::var(name).ok();
+    let config = Config::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
+    telemetry::start(&config.log_filter).map_err(|error| {
+        Failure::new(Exit::Usage, format!("log_filter: {error}; write it like warn or info,cluster=debug"))
+    })?;
+    let open_files_max = environment::allow_many_open_files();
+    let config = Config { is_restored: arguments.restored, open_files_max, ..config };
+    let threads = match config.threads {
+        0 => cores(),
+        threads => usize::from(threads),
+    };
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    // Without the LIFO slot, a task that was just woken waits for its turn, so that more work arrives for it to do at once.
+    // That saves CPU time with many small requests. Without the cfg everything works, but takes more of it.
+    #[cfg(tokio_unstable)]
+    builder.disable_lifo_slot();
+    let runtime = builder
+        .worker_threads(threads)
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::io("starting the runtime", &error))?;
+    let outcome = runtime.block_on(serve(config, arguments.exit_with_parent));
+    runtime.shutdown_background();
+    outcome
+}
+
+async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
+    let mut signals = Signals::new()?;
+    if config.data_dir == Config::default().data_dir {
+        tell(format_args!("data goes to the directory {}; --data-dir names another one", config.data_dir));
+    }
+    let environment = Environment::system(&config.data_dir)
+        .map_err(|error| Failure::io(format!("creating data_dir {}", config.data_dir), &error))?;
+    // What `dev` starts may be temporary.
+    if let Some(place) = environment::volatile_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
+        tell(format_args!(
+            "warning: data_dir {} is in {place}: what this node has acked is lost when that goes; give it a directory on a disk",
+            config.data_dir
+        ));
+    }
+    if environment::birth(config.data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
+        tell(format_args!(
+            "warning: the file system of data_dir {} does not say when files were created, so this node cannot notice that it runs \
+             in an older copy; if you restore backups, set wait_for_all",
+            config.data_dir
+        ));
+    }
+    let (stop, stopped) = tokio::sync::oneshot::channel();
+    let shutdown = async {
+        // A dropped sender means to stop, too.
+        let _ = stopped.await;
+    };
+    let engine =
+        Engine::Sled { data_directory: config.data_dir.clone().into(), cache_bytes: config.store_cache_bytes() };
+    let read_file = Arc::new(|path: &str| std::fs::read(path));
+    let mut node = std::pin::pin!(hourmark_node::run(config, environment, engine, read_file, shutdown, announce));
+    let reason = tokio::select! {
+        outcome = &mut node => return Ok(outcome?),
+        () = signals.next() => "told to by a signal",
+        () = parent_gone(), if exit_with_parent => "the process that started this node is gone",
+    };
+    tell(format_args!("stopping: {reason}"));
+    // An error means that the node has ended by itself; its outcome is read below.
+    let _ = stop.send(());
+    tokio::select! {
+        outcome = &mut node => Ok(outcome?),
+        () = signals.next() => Err(Failure::new(Exit::Failed, "second signal: stopped at once, nothing acked is lost")),
+    }
+}
+
+/// Prints the line that scripts wait for.
+fn announce(ready: &hourmark_node::Ready) {
+    let hourmark_node::Ready { node_name, http_address, cluster_address } = ready;
+    tell(format_args!("ready node={node_name} http={http_address} cluster={cluster_address}"));
+}
+
+/// Waits until stdin is closed.
+async fn parent_gone() {
+    let mut stdin = tokio::io::stdin();
+    let mut ignored = [0; 64];
+    while matches!(stdin.read(&mut ignored).await, Ok(count) if count > 0) {}
+}

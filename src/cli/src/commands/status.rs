@@ -1,0 +1,291 @@
+//! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
+
+use crate::cluster_view::{ClusterView, NodeView, PartitionView};
+use crate::connection::{Connection, timeout};
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output::{Format, Output, Table, json};
+use crate::{cluster_view, output};
+use futures::future::join_all;
+use hourmark_api::Standing;
+use hourmark_client::Client;
+use hourmark_model::domain::format_bytes;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long to wait for the details of a single node, once another has described the cluster.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Show nodes, partitions, leaders, lag and disk
+///
+/// `behind` is how many log entries the slowest live replica of a partition has still to apply; `lag_events` how many
+/// events are on disk but not yet part of stored rollups (questions see them all the same). CSV lists the partitions
+/// only; JSON has everything. Exit code 4: some partition has no leader with a majority.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark status
+  hourmark status -o json --server http://10.0.0.5:3600")]
+pub struct Arguments {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    /// Give up after this long
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
+    timeout: Duration,
+}
+
+/// Asks and prints the answer.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    let client = arguments.connection.client()?;
+    let view = cluster_view::ask(&client, arguments.timeout).await?;
+    let format = arguments.output.format();
+    let own_views = own_views(&client, &view).await;
+    let status = Status::new(&view, &own_views);
+    output::print(&match format {
+        Format::Table => status.to_text(),
+        Format::Json => json(&status),
+        Format::Csv => status.partitions_table().to_csv(),
+    })?;
+    let (all, led) = (view.partitions.len(), cluster_view::led(&view));
+    if led == all {
+        return Ok(());
+    }
+    let message = format!(
+        "{} of {all} partitions have no leader with a majority behind it: they take no writes, and only `consistency=local` \
+         reads them",
+        all - led
+    );
+    Err(Failure::new(Exit::Unavailable, message))
+}
+
+/// What each node reports about itself, by node id. Answers that name another node are left out: a loopback address or
+/// 0.0.0.0 may lead to one. Nodes of older versions do not tell their id.
+async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, ClusterView> {
+    let views = view.nodes.iter().filter(|node| node.alive).map(|node| async move {
+        let client = client.of_node(&node.http_addr, &view.security).ok()?;
+        let own = cluster_view::ask(&client, NODE_TIMEOUT).await.ok()?;
+        [node.id, 0].contains(&own.node_id).then_some((node.id, own))
+    });
+    join_all(views).await.into_iter().flatten().collect()
+}
+
+/// The state of a cluster, as it is printed.
+#[derive(Debug, Serialize)]
+struct Status {
+    cluster_id: String,
+    feature_level: Option<u16>,
+    nodes: Vec<NodeStatus>,
+    partitions: Vec<PartitionStatus>,
+    needs_key: bool,
+    nodes_encrypted: bool,
+    warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct NodeStatus {
+    id: u64,
+    name: String,
+    http_addr: String,
+    cluster_addr: String,
+    alive: bool,
+    standing: Standing,
+    leads: usize,
+    replicas: usize,
+    disk_used_bytes: Option<u64>,
+    version: Option<String>,
+    feature_level: Option<u16>,
+}
+
+#[derive(Debug, Serialize)]
+struct PartitionStatus {
+    id: u16,
+    leader: Option<u64>,
+    replicas: Vec<u64>,
+    term: u64,
+    commit_offset: Option<u64>,
+    consumed_offset: Option<u64>,
+    lag_events: Option<u64>,
+    behind: Option<u64>,
+}
+
+impl Status {
+    fn new(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Status {
+        let node = |node: &NodeView| NodeStatus {
+            id: node.id,
+            name: node.name.clone(),
+            http_addr: node.http_addr.clone(),
+            cluster_addr: node.cluster_addr.clone(),
+            alive: node.alive,
+            standing: node.standing,
+            leads: view.partitions.iter().filter(|partition| partition.leader == Some(node.id)).count(),
+            replicas: view.partitions.iter().filter(|partition| partition.replicas.contains(&node.id)).count(),
+            disk_used_bytes: own_views.get(&node.id).and_then(|own| own.disk_used_bytes),
+            version: node.version.clone(),
+            feature_level: node.feature_level,
+        };
+        let views = [(view.node_id, view)].into_iter().chain(own_views.iter().map(|(id, own)| (*id, own)));
+        let warnings = views
+            .collect::<BTreeMap<_, _>>()
+            .into_iter()
+            .flat_map(|(id, own)| own.security.warnings.iter().map(move |warning| format!("node {id}: {warning}")));
+        Status {
+            needs_key: view.security.needs_key,
+            nodes_encrypted: view.security.nodes_encrypted,
+            warnings: warnings.collect(),
+            cluster_id: view.cluster_id.clone(),
+            feature_level: view.feature_level,
+            nodes: view.nodes.iter().map(node).collect(),
+            partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        let alive = self.nodes.iter().filter(|node| node.alive).count();
+        let led = self.partitions.iter().filter(|partition| partition.leader.is_some()).count();
+        let level = self.feature_level.map_or(String::new(), |level| format!(", feature level {level}"));
+        let protections =
+            [(self.needs_key, "\nrequests need a key"), (self.nodes_encrypted, "\nnodes talk by TLS only")];
+        let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
+        let notes: String =
+            protections.chain(self.warnings.iter().map(|warning| format!("\nwarning: {warning}"))).collect();
+        // With the names that CSV has, it would not fit 80 columns.
+        let mut partitions = self.partitions_table();
+        partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", ""));
+        format!(
+            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}{notes}\n\n{}\n{}",
+            self.cluster_id,
+            self.nodes.len(),
+            self.partitions.len(),
+            self.nodes_table().fitted(1),
+            partitions.fitted(1)
+        )
+    }
+
+    fn nodes_table(&self) -> Table {
+        let mut table =
+            Table::new(["node", "name", "http_addr", "cluster_addr", "alive", "leads", "replicas", "disk", "version"]);
+        table.rows.extend(self.nodes.iter().map(|node| {
+            let disk = node.disk_used_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+            vec![
+                node.id.to_string(),
+                node.name.clone(),
+                node.http_addr.clone(),
+                node.cluster_addr.clone(),
+                match (node.alive, node.standing) {
+                    (true, Standing::Draining) => "draining",
+                    (true, _) => "yes",
+                    (false, Standing::Away) => "replaced",
+                    (false, _) => "no",
+                }
+                .to_owned(),
+                node.leads.to_string(),
+                node.replicas.to_string(),
+                disk.map_or(String::new(), rounded_bytes),
+                node.version.clone().unwrap_or_default(),
+            ]
+        }));
+        table
+    }
+
+    fn partitions_table(&self) -> Table {
+        let header =
+            ["partition", "leader", "replicas", "term", "commit_offset", "consumed_offset", "lag_events", "behind"];
+        let mut table = Table::new(header);
+        let number = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
+        table.rows.extend(self.partitions.iter().map(|partition| {
+            let replicas: Vec<_> = partition.replicas.iter().map(u64::to_string).collect();
+            vec![
+                partition.id.to_string(),
+                partition.leader.map_or("none".to_owned(), |leader| leader.to_string()),
+                replicas.join(" "),
+                partition.term.to_string(),
+                number(partition.commit_offset),
+                number(partition.consumed_offset),
+                number(partition.lag_events),
+                number(partition.behind),
+            ]
+        }));
+        table
+    }
+}
+
+impl PartitionStatus {
+    fn new(partition: &PartitionView, own_views: &BTreeMap<u64, ClusterView>) -> PartitionStatus {
+        let of = |node: &u64| own_views.get(node)?.partitions.iter().find(|own| own.id == partition.id);
+        // Views are taken at slightly different times; the furthest one is the most recent.
+        let views = || std::iter::once(partition).chain(partition.replicas.iter().filter_map(of));
+        let commit_offset = views().filter_map(|view| view.commit_offset).max();
+        let slowest = partition.replicas.iter().filter_map(|node| of(node)?.applied_offset).min();
+        PartitionStatus {
+            id: partition.id,
+            leader: partition.leader,
+            replicas: partition.replicas.clone(),
+            term: partition.term,
+            commit_offset,
+            consumed_offset: partition.consumed_offset,
+            lag_events: partition.lag_events,
+            behind: commit_offset.zip(slowest).map(|(commit, applied)| commit.saturating_sub(applied)),
+        }
+    }
+}
+
+/// Formats bytes for people, in the largest unit of which there are at least ten.
+fn rounded_bytes(bytes: usize) -> String {
+    let unit = [1 << 30, 1 << 20, 1 << 10].into_iter().find(|unit| bytes >= 10 * unit).unwrap_or(1);
+    format_bytes(bytes / unit * unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn view(applied: u64, disk: Option<u64>) -> ClusterView {
+        let view = json!({
+            "cluster_id": "c0ffee", "settings": {}, "disk_used_bytes": disk, "feature_level": 2,
+            "nodes": [
+                {"id": 1, "name": "node-1", "http_addr": "127.0.0.1:3600", "cluster_addr": "127.0.0.1:3601", "alive": true,
+                 "version": "0.2.0"},
+                {"id": 2, "name": "node-2", "http_addr": "127.0.0.1:3610", "cluster_addr": "127.0.0.1:3611", "alive": false},
+            ],
+            "partitions": [
+                {"id": 0, "leader": 1, "replicas": [1, 2], "term": 3, "commit_offset": 100, "consumed_offset": 90,
+                 "lag_events": 12, "applied_offset": applied},
+                {"id": 1, "leader": null, "replicas": [2], "term": 4},
+            ],
+        });
+        serde_json::from_value(view).unwrap()
+    }
+
+    #[test]
+    fn status_shows_leaders_lag_and_disk() {
+        let own = BTreeMap::from([(1, view(100, Some(12 << 20))), (2, view(93, None))]);
+        assert_eq!(
+            Status::new(&view(100, None), &own).to_text(),
+            "cluster c0ffee: 1 of 2 nodes alive, 1 of 2 partitions led, feature level 2\n\n\
+             node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
+                1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB  0.2.0\n   \
+                2  node-2  127.0.0.1:3610  127.0.0.1:3611  no         0         2\n\n\
+             partition  leader  replicas  term  commit  consumed  lag_events  behind\n        \
+                     0  1       1 2          3     100        90          12       7\n        \
+                     1  none    2            4\n"
+        );
+    }
+
+    #[test]
+    fn a_cluster_that_tells_only_the_contracts_fields_is_shown_too() {
+        let status = Status::new(&view(100, None), &BTreeMap::new());
+        assert_eq!(status.partitions[0].behind, None);
+        assert!(status.to_text().contains("node-2"));
+    }
+
+    #[test]
+    fn bytes_are_rounded_down_to_units_that_say_enough() {
+        assert_eq!(rounded_bytes(12 << 20 | 4711), "12MiB");
+        assert_eq!(rounded_bytes(9 << 20), "9MiB");
+        assert_eq!(rounded_bytes((9 << 20) + 5000), "9220KiB");
+        assert_eq!(rounded_bytes(5), "5B");
+    }
+}

@@ -1,0 +1,154 @@
+//! A ranking as CSV, or as a table with bars and curves. Pure.
+
+use crate::output::screen::Screen;
+use crate::output::statistics::{Figure, decimals};
+use crate::output::table::{Column, NEEDED};
+use crate::output::times::{Clock, Cut, Times};
+use crate::output::{Table, as_text, chart, table};
+use crate::queries::row::{Comparison, Row};
+use serde::Deserialize;
+
+const BAR_WIDTH: usize = 8;
+
+/// The answer of `/v1/top`.
+#[derive(Deserialize)]
+pub struct Top {
+    pub from: String,
+    pub to: String,
+    app_count: u64,
+    apps: Vec<Row>,
+    pub total: Option<Row>,
+    change: Option<Box<Comparison>>,
+    compared: Option<Times>,
+    pub cut: Option<Cut>,
+}
+
+/// How a ranking is shown.
+pub struct View<'a> {
+    /// What it is ordered by.
+    pub by: &'a str,
+    /// Whether quantiles were named.
+    pub has_quantiles: bool,
+    pub clock: &'a Clock,
+    pub screen: Screen,
+}
+
+/// A line for each app. The total has none: it would be counted with them.
+pub fn csv(top: &Top) -> String {
+    let columns =
+        |row: &Row| [vec![("app_id".to_owned(), as_text(&row.app_id))], row.columns(top.compared.is_some())].concat();
+    // The total gives the header if no app has enough events.
+    let mut table = Table::of(top.apps.iter().chain(&top.total).map(columns));
+    table.rows.truncate(top.apps.len());
+    table.to_csv()
+}
+
+impl View<'_> {
+    /// A line for each app, and one for all.
+    pub fn table(&self, top: Top) -> String {
+        let View { by, clock, screen, .. } = self;
+        let Top { from, to, app_count, apps, total, change, compared, .. } = top;
+        let which = match apps.len() as u64 {
+            1 if app_count == 1 => "1 app".to_owned(),
+            shown if shown == app_count => format!("{shown} apps"),
+            shown => format!("{shown} of {app_count} apps"),
+        };
+        let mut title = screen.wrap(&format!("{which} by {by} {}, times in ms", clock.range(&Times { from, to })));
+        if let Some(compared) = &compared {
+            let none = if change.is_none() { "no events " } else { "" };
+            title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
+        }
+        let total = total.map(|total| Row { app_id: "(all apps)".to_owned(), change, ..total });
+        let rows: Vec<&Row> = apps.iter().chain(&total).collect();
+        let names = Column::left("app", NEEDED, rows.iter().map(|row| row.app_id.clone()));
+        title + &table::text(&names, &self.columns(&rows, apps.len(), compared.is_some()), screen)
+    }
+
+    /// The figure of the ranking is the last number, with its change and its charts beside it. The first `apps` rows are ranked.
+    fn columns(&self, rows: &[&Row], apps: usize, is_compared: bool) -> Vec<Column> {
+        let (mut figures, changed) = (Figure::all(rows), self.by.strip_suffix("_change"));
+        let highest = figures.iter().copied().rfind(|figure| matches!(figure, Figure::Median | Figure::Quantile(_)));
+        let ranked = Figure::named(changed.unwrap_or(self.by)).or(highest).unwrap_or(Figure::Median);
+        figures.retain(|figure| *figure != ranked);
+        let mut columns: Vec<_> = figures.iter().map(|figure| figure.column(rows, self.has_quantiles)).collect();
+        let before: Vec<_> = rows.iter().map(|row| row.change.as_ref().map(|change| &change.before)).collect();
+        let decimals = decimals(rows.iter().chain(before.iter().flatten()).filter_map(|row| ranked.of(row)));
+        let title = rows.first().map(|row| ranked.title(row)).unwrap_or_default();
+        columns.push(Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(row), decimals))));
+        if is_compared {
+            columns.push(Column::right("before", NEEDED, before.iter().map(|row| ranked.cell(*row, decimals))));
+            columns.push(Column::right("change", NEEDED, rows.iter().map(|row| ranked.change(row))));
+        }
+        if self.screen.has_charts {
+            let length = |(place, row): (usize, &&Row)| {
+                let now = ranked.of(row).filter(|_| place < apps)?;
+                let growth = || {
+                    Some(now / ranked.of(before[place]?)? - 1.0).filter(|growth| growth.is_finite() && *growth > 0.0)
+                };
+                if changed.is_some() { growth() } else { Some(now) }
+            };
+            let lengths: Vec<_> = rows.iter().enumerate().map(length).collect();
+            columns.push(Column::charts("", 3, chart::bars(&lengths, BAR_WIDTH)));
+        }
+        if rows.iter().any(|row| row.curve.is_some()) {
+            let curves = rows.iter().map(|row| chart::small_curve(row.curve.as_deref().unwrap_or_default()));
+            columns.push(Column::charts(format!("{title} over 24 hours"), 1, curves));
+        }
+        columns
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn numbers(ms: f64) -> Value {
+        json!({"count": 10, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
+            "quantiles": [{"q": 0.95, "value_ms": ms}]})
+    }
+
+    fn top() -> Top {
+        let change = |before, direction| json!({"before": numbers(before), "median": {"direction": direction}, "quantiles": [{"direction": direction}]});
+        let app = |name: &str, ms, change: Value| {
+            let mut app = numbers(ms);
+            (app["app_id"], app["change"]) = (name.into(), change);
+            app
+        };
+        let apps = [
+            app("checkout", 300.0, change(200.0, "higher")),
+            app("cart", 101.0, change(100.0, "within_bounds")),
+            app("=search", 400.0, Value::Null),
+        ];
+        let top = json!({"from": "2026-11-16T00:00:00Z", "to": "2026-11-23T00:00:00Z", "app_count": 9, "apps": apps,
+            "compared": {"from": "2026-11-09T00:00:00Z", "to": "2026-11-16T00:00:00Z"},
+            "total": numbers(190.0), "change": change(200.0, "lower")});
+        serde_json::from_str(&top.to_string()).unwrap()
+    }
+
+    #[test]
+    fn a_change_within_the_bounds_is_none_and_all_apps_come_last() {
+        let view =
+            View { by: "p95_change", has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(60, true) };
+        let table = view.table(top());
+        assert_eq!(
+            table.lines().skip(2).collect::<Vec<_>>(),
+            [
+                "before: from 2026-11-09 00:00 to 2026-11-16 00:00 UTC",
+                "app         count  average  median  max  p95  before  change",
+                "checkout       10      300     300  300  300     200    +50%",
+                "cart           10      101     101  101  101     100    same",
+                "=search        10      400     400  400  400             new",
+                "(all apps)     10      190     190  190  190     200   -5.0%",
+            ]
+        );
+    }
+
+    #[test]
+    fn csv_has_the_earlier_numbers_and_no_total() {
+        let csv = csv(&top());
+        let lines: Vec<_> = csv.lines().collect();
+        assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(",before_sum_ms,before_q0.95"), "{csv}");
+        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0,,,,,,,,"]);
+    }
+}

@@ -1,0 +1,277 @@
+//! `hourmark verify`: checks that all replicas are identical and that every event is accounted for. Digests and counters are
+//! compared between replicas at the same offset.
+
+use crate::cluster_view::{ClusterView, NodeView, PartitionView};
+use crate::connection::{Connection, timeout};
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output::{Format, Output, Table, json};
+use crate::process::tell;
+use crate::{cluster_view, output};
+use futures::future::join_all;
+use hourmark_api::{Digest, DigestAnswer};
+use hourmark_client::{Client, Error};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often to ask again while replicas are at different offsets.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Check that replicas are identical and that every event is accounted for
+///
+/// Asks each node what its replicas hold. Replicas at the same `consumed_offset` must have the same digest, and of the
+/// events in the log each one is counted, a duplicate, in quarantine, or pending: behind `consumed_offset`, and counted at
+/// the next checkpoint. JSON also says how many of the counted were erased or have expired.
+///
+/// While events arrive, replicas stand at different offsets: they are asked again until they meet. Exit
+/// code 1: something differs, they did not meet in time, or a node did not answer and the others alone were compared.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hourmark verify
+  hourmark verify -o json --timeout 60s")]
+pub struct Arguments {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    output: Output,
+    /// Give up after this long
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
+    timeout: Duration,
+}
+
+/// Digests and counters of all replicas, and the verdict on each partition.
+#[derive(Debug, Serialize)]
+struct Comparison {
+    verdict: Verdict,
+    replicas: Vec<Replica>,
+    /// Names of nodes that did not answer.
+    not_compared: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Replica {
+    node: u64,
+    #[serde(flatten)]
+    digest: Digest,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Verdict {
+    /// All replicas are at the same offset with the same digest, and every event is accounted for.
+    Identical,
+    /// On some replica, counted, duplicate, quarantined and pending events do not add up to the events of the log.
+    Unbalanced,
+    /// Two replicas at the same offset have different digests.
+    Different,
+    /// Not known yet, because replicas are at different offsets.
+    Moving,
+}
+
+/// Asks every node until all replicas of each partition are at the same offset, and prints the verdicts.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    let client = arguments.connection.client()?;
+    let give_up = Instant::now() + arguments.timeout;
+    loop {
+        let view = cluster_view::ask(&client, time_left(give_up)).await?;
+        let (replicas, not_compared) = ask_all(&client, &view, give_up).await?;
+        let comparison = Comparison { not_compared, ..compare(replicas) };
+        if comparison.verdict == Verdict::Moving && Instant::now() + POLL_INTERVAL < give_up {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        return show(&comparison, arguments.output.format());
+    }
+}
+
+fn time_left(give_up: Instant) -> Duration {
+    give_up.saturating_duration_since(Instant::now()).max(POLL_INTERVAL)
+}
+
+/// Digests of all nodes' replicas, and the names of nodes that did not answer. Leaves out what a node still has of
+/// partitions that moved away.
+async fn ask_all(
+    client: &Client,
+    view: &ClusterView,
+    give_up: Instant,
+) -> Result<(Vec<Replica>, Vec<String>), Failure> {
+    let holders = view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)));
+    let answers = holders.map(|node| async move { (node, ask_node(client, view, node, give_up).await) });
+    let (mut replicas, mut silent) = (Vec::new(), Vec::new());
+    for (node, answer) in join_all(answers).await {
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(error @ (Error::Unavailable { .. } | Error::Unreachable { .. })) => {
+                // Waiting does not help with these, so the user has to know why.
+                if matches!(error, Error::Unreachable { .. }) {
+                    tell(format_args!("{}: {error}", node.name));
+                }
+                silent.push(node.name.clone());
+                continue;
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if answer.node_id != node.id {
+            return Err(mistaken(node, answer.node_id));
+        }
+        let is_held = |digest: &Digest| {
+            view.partitions.iter().any(|known| known.id == digest.partition && may_hold(known, node.id))
+        };
+        replicas.extend(answer.partitions.into_iter().filter(is_held).map(|digest| Replica { node: node.id, digest }));
+    }
+    Ok((replicas, silent))
+}
+
+/// Asks one node. Takes at most half of the time that is left, so that a silent node does not prevent another round.
+async fn ask_node(
+    client: &Client,
+    view: &ClusterView,
+    node: &NodeView,
+    give_up: Instant,
+) -> Result<DigestAnswer, Error> {
+    let client = client.of_node(&node.http_addr, &view.security)?;
+    let timeout = if node.alive { (time_left(give_up) / 2).max(POLL_INTERVAL) } else { POLL_INTERVAL };
+    client.ask("/v1/digest", timeout).await
+}
+
+/// The failure when another node than expected has answered: a loopback address or 0.0.0.0 leads to the machine that asks.
+fn mistaken(node: &NodeView, answered: u64) -> Failure {
+    let NodeView { id, name, http_addr, .. } = node;
+    let message = format!(
+        "nothing was compared: {http_addr} is the address of node {id} ({name}), but node {answered} answered there; start \
+         each node with an --http-addr that reaches it from here"
+    );
+    Failure::new(Exit::Failed, message)
+}
+
+/// Whether a node has a replica of a partition. Without a leader the members are unknown, so it may.
+fn may_hold(partition: &PartitionView, node: u64) -> bool {
+    let PartitionView { leader, replicas, voters, learners, .. } = partition;
+    leader.is_none() || [replicas, voters, learners].into_iter().any(|members| members.contains(&node))
+}
+
+fn compare(mut replicas: Vec<Replica>) -> Comparison {
+    let mut at: BTreeMap<u16, BTreeMap<Option<u64>, BTreeSet<&str>>> = BTreeMap::new();
+    for Replica { digest, .. } in &replicas {
+        at.entry(digest.partition).or_default().entry(digest.consumed_offset).or_default().insert(&digest.digest);
+    }
+    let verdict = if !replicas.iter().all(|replica| is_balanced(&replica.digest)) {
+        Verdict::Unbalanced
+    } else if at.values().flat_map(BTreeMap::values).any(|digests| digests.len() > 1) {
+        Verdict::Different
+    } else if at.values().any(|offsets| offsets.len() > 1) {
+        Verdict::Moving
+    } else {
+        Verdict::Identical
+    };
+    replicas.sort_by_key(|replica| (replica.digest.partition, replica.node));
+    Comparison { verdict, replicas, not_compared: Vec::new() }
+}
+
+/// Whether every event of the log is accounted for.
+fn is_balanced(digest: &Digest) -> bool {
+    let parts = [digest.counted, digest.duplicate, digest.quarantined, digest.pending];
+    parts.into_iter().try_fold(0u64, u64::checked_add) == Some(digest.events) && digest.erased <= digest.counted
+}
+
+fn show(comparison: &Comparison, format: Format) -> Outcome {
+    let mut table = Table::new([
+        "partition",
+        "node",
+        "consumed_offset",
+        "events",
+        "counted",
+        "duplicate",
+        "quarantined",
+        "pending",
+        "digest",
+    ]);
+    table.rows.extend(comparison.replicas.iter().map(|Replica { node, digest }| {
+        vec![
+            digest.partition.to_string(),
+            node.to_string(),
+            digest.consumed_offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string()),
+            digest.events.to_string(),
+            digest.counted.to_string(),
+            digest.duplicate.to_string(),
+            digest.quarantined.to_string(),
+            digest.pending.to_string(),
+            digest.digest.clone(),
+        ]
+    }));
+    output::print(&match format {
+        Format::Table => table.fitted(2),
+        Format::Csv => table.to_csv(),
+        Format::Json => json(comparison),
+    })?;
+    let partitions = comparison.replicas.chunk_by(|one, next| one.digest.partition == next.digest.partition);
+    if let erased @ 1.. = partitions.map(|replicas| replicas[0].digest.erased).sum::<u64>() {
+        tell(format_args!("{erased} of the counted events were erased or have expired"));
+    }
+    let silent = comparison.not_compared.iter().map(|name| format!("{name} did not answer: not compared"));
+    let silent: Vec<_> = silent.collect();
+    let message = match comparison.verdict {
+        Verdict::Identical if silent.is_empty() => {
+            tell("all replicas are identical, and every event is accounted for");
+            return Ok(());
+        }
+        Verdict::Identical if comparison.replicas.is_empty() => "nothing was compared",
+        Verdict::Identical => "the other replicas are identical, and every event is accounted for",
+        Verdict::Unbalanced => {
+            "a replica's log holds other events than the counted, duplicate, quarantined and pending ones"
+        }
+        Verdict::Different => "replicas at the same offset have different digests",
+        Verdict::Moving => {
+            "the replicas never stood at the same offset; try again when fewer events arrive, or with a longer --timeout"
+        }
+    };
+    let lines: Vec<_> = silent.iter().map(String::as_str).chain([message]).collect();
+    Err(Failure::new(Exit::Failed, lines.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn replica((node, partition, offset, digest): (u64, u16, u64, &str)) -> Replica {
+        let digest = Digest {
+            erased: 0,
+            partition,
+            consumed_offset: Some(offset),
+            digest: digest.to_owned(),
+            events: 12,
+            counted: 6,
+            duplicate: 2,
+            quarantined: 1,
+            pending: 3,
+        };
+        Replica { node, digest }
+    }
+
+    fn verdict(replicas: &[(u64, u16, u64, &str)]) -> Verdict {
+        compare(replicas.iter().copied().map(replica).collect()).verdict
+    }
+
+    #[test]
+    fn digests_are_compared_at_equal_offsets_only() {
+        assert_eq!(verdict(&[]), Verdict::Identical);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "a"), (1, 1, 9, "b"), (2, 1, 9, "b")]), Verdict::Identical);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "b")]), Verdict::Moving);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "b")]), Verdict::Different);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "c"), (3, 0, 5, "b")]), Verdict::Different);
+    }
+
+    #[test]
+    fn an_event_that_is_nowhere_or_twice_is_seen() {
+        for (counted, expected) in [(5, Verdict::Unbalanced), (6, Verdict::Identical), (7, Verdict::Unbalanced)] {
+            let mut replica = replica((1, 0, 5, "a"));
+            replica.digest.counted = counted;
+            assert_eq!(compare(vec![replica]).verdict, expected);
+        }
+        let mut replica = replica((1, 0, 5, "a"));
+        replica.digest.pending = 0;
+        assert_eq!(compare(vec![replica]).verdict, Verdict::Unbalanced, "what is not counted yet is not forgotten");
+    }
+}

@@ -1,0 +1,127 @@
+//! How a command fails: an exit code that scripts can rely on, and a message that says what to do.
+
+use super::process::tell;
+use std::process::{ExitCode, ExitStatus};
+use {hourmark_client as client, hourmark_config as config, hourmark_node as node};
+
+/// The exit codes besides 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    /// The work failed. For `send`: some lines were rejected.
+    Failed = 1,
+    /// Wrong usage or configuration.
+    Usage = 2,
+    /// No such app, or no events.
+    NotFound = 3,
+    /// No node was reached, or there is no majority.
+    Unavailable = 4,
+    /// This node was removed from its cluster; it would end again if it was started.
+    Removed = 5,
+}
+
+impl Exit {
+    /// Whether a process of this program has ended with this code.
+    pub fn is_of(self, status: ExitStatus) -> bool {
+        status.code() == Some(self as i32)
+    }
+}
+
+/// Why a command failed.
+#[derive(Debug)]
+pub struct Failure {
+    /// The exit code of the process.
+    pub exit: Exit,
+    /// The message for stderr; empty if everything was printed already.
+    pub message: String,
+}
+
+/// What a command returns.
+pub type Outcome = Result<(), Failure>;
+
+impl Failure {
+    /// Creates a failure with a message.
+    pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
+        Failure { exit, message: message.into() }
+    }
+
+    /// Creates a failure whose reasons were printed already.
+    pub fn reported(exit: Exit) -> Failure {
+        Failure::new(exit, "")
+    }
+
+    /// Creates a failure of reading or writing `what`.
+    pub fn io(what: impl std::fmt::Display, error: &std::io::Error) -> Failure {
+        Failure::new(Exit::Failed, format!("{what}: {error}"))
+    }
+
+    /// Prints the message and returns the exit code.
+    pub fn report(&self) -> ExitCode {
+        if !self.message.is_empty() {
+            tell(format_args!("hourmark: {}", self.message));
+        }
+        ExitCode::from(self.exit as u8)
+    }
+}
+
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        match &error {
+            client::Error::Address { .. } => {
+                Failure::new(Exit::Usage, format!("{error} (given by --server or HOURMARK_SERVER)"))
+            }
+            client::Error::Refused(refusal) => match (refusal.status, refusal.code.as_str()) {
+                (404, "unknown_app" | "no_events" | "unknown_node" | "no_such_key") => {
+                    Failure::new(Exit::NotFound, refusal.detail.clone())
+                }
+                (404, "not_found") => {
+                    Failure::new(Exit::Failed, format!("{error}\nIs that node older than this program?"))
+                }
+                (401, "key_required") => Failure::new(
+                    Exit::Usage,
+                    format!("{} needs a key: give it in HOURMARK_KEY or --key", refusal.server),
+                ),
+                (400, "tls_required")
+                | (401, "unknown_key" | "key_expired")
+                | (403, "not_allowed" | "app_not_allowed") => {
+                    Failure::new(Exit::Usage, format!("{}: {}", refusal.server, refusal.detail))
+                }
+                (400, code) if code != "http_400" => Failure::new(Exit::Usage, refusal.detail.clone()),
+                _ => Failure::new(Exit::Failed, error.to_string()),
+            },
+            client::Error::Unavailable { was_reached, .. } => {
+                let message = error.to_string();
+                let hint = match was_reached {
+                    // The node has named the cause, and what to look for.
+                    true if message.contains("`hourmark status`") => "",
+                    true => "\nA node was reached: `hourmark status` shows whether a majority is there.",
+                    false => "\nIs a node running? Name others with --server URL.",
+                };
+                Failure::new(Exit::Unavailable, message + hint)
+            }
+            client::Error::Unreachable { .. } | client::Error::BrokenOff { .. } => {
+                Failure::new(Exit::Unavailable, error.to_string())
+            }
+            client::Error::Foreign { .. } => Failure::new(
+                Exit::Failed,
+                format!("{error}\nIs --server the HTTP address of a node of this version (not its cluster address)?"),
+            ),
+        }
+    }
+}
+
+impl From<config::Error> for Failure {
+    fn from(error: config::Error) -> Self {
+        Failure::new(Exit::Usage, error.to_string())
+    }
+}
+
+impl From<node::Error> for Failure {
+    fn from(error: node::Error) -> Self {
+        let exit = match error {
+            node::Error::Configuration(_) => Exit::Usage,
+            node::Error::Failed(_) => Exit::Failed,
+            node::Error::Removed(_) => Exit::Removed,
+        };
+        Failure::new(exit, error.to_string())
+    }
+}

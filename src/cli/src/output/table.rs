@@ -1,0 +1,165 @@
+//! Lays columns out in the width of a screen, and leaves out those that would be missed least. Pure.
+
+use crate::output::screen::Screen;
+use unicode_width::UnicodeWidthStr as _;
+
+/// The rank of columns that are never left out. If they do not fit side by side, the table goes on below.
+pub const NEEDED: u8 = 0;
+
+const GAP: usize = 2;
+
+/// The colour of a cell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tone {
+    Plain,
+    Title,
+    Good,
+    Bad,
+    Chart,
+}
+
+/// A text in a column.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cell {
+    pub text: String,
+    pub tone: Tone,
+}
+
+/// A title, and a cell for each row.
+pub struct Column {
+    cells: Vec<Cell>,
+    is_left: bool,
+    /// Those of the highest rank are left out first.
+    pub rank: u8,
+}
+
+impl From<String> for Cell {
+    fn from(text: String) -> Cell {
+        Cell { text, tone: Tone::Plain }
+    }
+}
+
+impl Tone {
+    /// A text in this colour, if the screen has colours.
+    pub fn paint(self, text: &str, screen: &Screen) -> String {
+        let code = match self {
+            _ if !screen.has_colours || text.is_empty() => return text.to_owned(),
+            Tone::Plain => return text.to_owned(),
+            Tone::Title => 1,
+            Tone::Bad => 31,
+            Tone::Good => 32,
+            Tone::Chart => 36,
+        };
+        format!("\x1b[{code}m{text}\x1b[0m")
+    }
+}
+
+impl Column {
+    /// One of numbers.
+    pub fn right(title: impl Into<String>, rank: u8, cells: impl Iterator<Item = impl Into<Cell>>) -> Column {
+        let title = Cell { text: title.into(), tone: Tone::Title };
+        Column { cells: std::iter::once(title).chain(cells.map(Into::into)).collect(), is_left: false, rank }
+    }
+
+    /// One of words.
+    pub fn left(title: impl Into<String>, rank: u8, cells: impl Iterator<Item = impl Into<Cell>>) -> Column {
+        Column { is_left: true, ..Column::right(title, rank, cells) }
+    }
+
+    /// One of bars or curves.
+    pub fn charts(title: impl Into<String>, rank: u8, charts: impl Iterator<Item = String>) -> Column {
+        Column::left(title, rank, charts.map(|text| Cell { text, tone: Tone::Chart }))
+    }
+
+    fn width(&self) -> usize {
+        self.cells.iter().map(|cell| cell.text.width()).max().unwrap_or(0)
+    }
+}
+
+/// The table of these columns. Long `names` are sure of two fifths of the width, and get what the others leave.
+pub fn text(names: &Column, columns: &[Column], screen: &Screen) -> String {
+    let room = screen.width - names.width().min(screen.width * 2 / 5);
+    let mut ranked: Vec<(usize, usize)> = columns.iter().map(Column::width).enumerate().collect();
+    ranked.sort_by_key(|(place, _)| columns[*place].rank);
+    let mut used = 0;
+    ranked.retain(|(place, width)| {
+        let is_kept = columns[*place].rank == NEEDED || used + GAP + width <= room;
+        used += if is_kept { GAP + width } else { 0 };
+        is_kept
+    });
+    ranked.sort_unstable();
+    let mut blocks: Vec<Vec<(&Column, usize)>> = vec![Vec::new()];
+    for (place, width) in ranked {
+        let column = (&columns[place], width.min(room - GAP));
+        match blocks.last_mut().filter(|block| width_of(block) + GAP + column.1 <= room) {
+            Some(block) => block.push(column),
+            None => blocks.push(vec![column]),
+        }
+    }
+    let block = |others: &Vec<(&Column, usize)>| {
+        let first = (names, names.width().min(screen.width - width_of(others)));
+        let all = [&[first][..], others].concat();
+        (0..names.cells.len()).map(|row| line(&all, row, screen)).collect::<String>()
+    };
+    blocks.iter().map(block).collect::<Vec<_>>().join("\n")
+}
+
+fn width_of(columns: &[(&Column, usize)]) -> usize {
+    columns.iter().map(|(_, width)| GAP + width).sum()
+}
+
+fn line(columns: &[(&Column, usize)], row: usize, screen: &Screen) -> String {
+    let cells = columns.iter().map(|(column, width)| {
+        let cell = &column.cells[row];
+        let text = screen.clip(&cell.text, *width);
+        let (padding, text) = (" ".repeat(width.saturating_sub(text.width())), cell.tone.paint(&text, screen));
+        if column.is_left { text + &padding } else { padding + &text }
+    });
+    cells.collect::<Vec<_>>().join(&" ".repeat(GAP)).trim_end().to_owned() + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn column(title: &str, rank: u8, cell: &str) -> Column {
+        Column::right(title, rank, [cell.to_owned()].into_iter())
+    }
+
+    fn names(name: &str) -> Column {
+        Column::left("app", NEEDED, [name.to_owned()].into_iter())
+    }
+
+    #[test]
+    fn what_would_be_missed_least_makes_room() {
+        let columns = [column("min", 2, "1234567890"), column("count", NEEDED, "7"), column("p99", 1, "1234567890")];
+        assert_eq!(
+            text(&names("決済サービス-checkout-europe-17"), &columns, &Screen::plain(40, true)),
+            "app                    count         p99\n決済サービ…-europe-17      7  1234567890\n"
+        );
+    }
+
+    #[test]
+    fn colours_take_no_room() {
+        let screen = Screen { has_colours: true, ..Screen::plain(40, true) };
+        assert_eq!(
+            text(&names("a"), &[column("n", 1, "12")], &screen),
+            "\x1b[1mapp\x1b[0m   \x1b[1mn\x1b[0m\na    12\n"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn every_line_fits_and_needed_columns_are_there(
+            name in "[a決😀]{1,120}",
+            cells in prop::collection::vec((0..3u8, "[0-9]{1,12}"), 0..40),
+            width in 40..140usize,
+        ) {
+            let columns: Vec<_> = cells.iter().map(|(rank, cell)| column(&format!("r{rank}"), *rank, cell)).collect();
+            let text = text(&names(&name), &columns, &Screen::plain(width, true));
+            prop_assert!(text.lines().all(|line| line.width() <= width), "{}", text);
+            prop_assert_eq!(text.matches("r0").count(), cells.iter().filter(|(rank, _)| *rank == NEEDED).count());
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Times of answers, as the clocks of a zone show them. Pure.
+
+use hourmark_model::domain::EventTime;
+use hourmark_model::zone::Zone;
+use jiff::civil::Date;
+use jiff::{Timestamp, ToSpan as _, Zoned};
+use serde::{Deserialize, Serialize};
+
+/// A range of an answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Times {
+    pub from: String,
+    pub to: String,
+}
+
+/// Says that an answer is of another range than was asked for.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Cut {
+    pub asked: Times,
+    pub answered: Times,
+    pub window: String,
+}
+
+impl Cut {
+    /// Whether the answer is in whole hours.
+    pub fn is_in_hours(&self) -> bool {
+        self.window == "1h"
+    }
+}
+
+/// What a row is of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Step {
+    #[value(name = "15m")]
+    Quarter,
+    Hour,
+    Day,
+    Week,
+    Month,
+    Total,
+}
+
+impl Step {
+    /// Its value in flags and parameters.
+    pub fn name(self) -> &'static str {
+        match self {
+            Step::Quarter => "15m",
+            Step::Hour => "hour",
+            Step::Day => "day",
+            Step::Week => "week",
+            Step::Month => "month",
+            Step::Total => "total",
+        }
+    }
+
+    /// The word for one.
+    pub fn noun(self) -> &'static str {
+        if self == Step::Quarter { "quarter" } else { self.name() }
+    }
+}
+
+/// Shows times in a zone.
+pub struct Clock(Zone);
+
+impl Clock {
+    /// That of a zone, or of UTC.
+    pub fn new(zone: Option<Zone>) -> Clock {
+        Clock(zone.unwrap_or_else(Zone::utc))
+    }
+
+    /// The name of its zone.
+    pub fn zone(&self) -> &Zone {
+        &self.0
+    }
+
+    /// A time of an answer. Nodes send none that cannot be read.
+    pub fn at(&self, time: &str) -> Zoned {
+        time.parse::<Timestamp>().unwrap_or_default().to_zoned(self.0.rules.clone())
+    }
+
+    /// `2026-11-22 20:00`; with the zone's short name if clocks show that twice.
+    pub fn minute(&self, time: &str) -> String {
+        let time = self.at(time);
+        let is_twice = self.0.rules.to_ambiguous_zoned(time.datetime()).is_ambiguous();
+        time.strftime(if is_twice { "%F %R %Z" } else { "%F %R" }).to_string()
+    }
+
+    /// A range, without the ends that stand for all time.
+    pub fn range(&self, times: &Times) -> String {
+        let is_first = self.at(&times.from).timestamp() == Timestamp::UNIX_EPOCH;
+        let is_last = self.at(&times.to).timestamp().as_millisecond() >= EventTime::end().0.cast_signed();
+        let (from, to) = (self.minute(&times.from), self.minute(&times.to));
+        match (is_first, is_last) {
+            (true, true) => "at any time".to_owned(),
+            (true, false) => format!("before {to} {}", self.0),
+            (false, true) => format!("since {from} {}", self.0),
+            (false, false) => format!("from {from} to {} {}", to.trim_start_matches(&from[..11]), self.0),
+        }
+    }
+
+    /// The line that tells of a cut.
+    pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
+        let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
+        let windows = if cut.is_in_hours() { "hours" } else { "quarters of an hour" };
+        let so = if is_same(&answered.from, &answered.to) {
+            "and none begins in this range: widen it".to_owned()
+        } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
+            format!("so steps begin with the first one after midnight in {}", self.0)
+        } else {
+            format!("so it is {}", self.range(answered))
+        };
+        format!("note: this is read in whole {windows}, {so}")
+    }
+
+    /// The first day of the day, week or month that a time is in.
+    fn first_day(&self, time: &str, step: Step) -> Date {
+        let day = self.at(time).date();
+        match step {
+            Step::Week => day.saturating_sub(i64::from(day.weekday().to_monday_zero_offset()).days()),
+            Step::Month => day.first_of_month(),
+            _ => day,
+        }
+    }
+
+    /// When the step begins that an hour begins in, and when that ends which it ends in, as `from` and `to` take them.
+    pub fn around(&self, hour: &str, step: Step) -> (String, String) {
+        let after = |minutes: i32| self.at(hour).saturating_add(minutes.minutes()).timestamp().to_string();
+        let length = match step {
+            Step::Day => 1.day(),
+            Step::Week => 1.week(),
+            Step::Month => 1.month(),
+            _ => return (after(0), after(60)),
+        };
+        (self.first_day(hour, step).to_string(), self.first_day(&after(59), step).saturating_add(length).to_string())
+    }
+
+    /// The name of a step. Days that are not 24 hours long say so, and so do weeks and months that the range has only some of.
+    pub fn label(&self, from: &str, to: Option<&str>, step: Step) -> String {
+        let (start, day) = (self.at(from), self.first_day(from, step));
+        let hours = to.map_or(0.0, |to| start.duration_until(&self.at(to)).as_secs_f64() / 3600.0);
+        let (name, days) = match step {
+            Step::Day if hours == 24.0 => return day.strftime("%a %F").to_string(),
+            Step::Day => return format!("{} ({hours} h)", day.strftime("%a %F")),
+            Step::Week => (day.strftime("%a %F").to_string(), 7),
+            Step::Month => (day.strftime("%Y-%m").to_string(), day.days_in_month()),
+            _ => return self.minute(from),
+        };
+        let is_whole = (hours - f64::from(days) * 24.0).abs() <= 1.0;
+        if is_whole { name } else { format!("{name} ({:.1} d)", hours / 24.0) }
+    }
+
+    /// A number for the step that a time is in, one more than that of the step before.
+    pub fn place(&self, time: &str, step: Step) -> i64 {
+        let (second, day) = (self.at(time).timestamp().as_second(), self.first_day(time, step));
+        let days = Date::ZERO.duration_until(day).as_hours() / 24;
+        match step {
+            Step::Quarter => second / 900,
+            Step::Hour | Step::Total => second / 3600,
+            Step::Day => days,
+            Step::Week => days / 7,
+            Step::Month => i64::from(day.year()) * 12 + i64::from(day.month()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn paris() -> Clock {
+        Clock::new("Europe/Paris".parse().ok())
+    }
+
+    #[test]
+    fn steps_are_named_by_the_clocks_of_the_zone() {
+        let label = |from: &str, to: &str, step| {
+            paris().label(&format!("2026-{from}:00:00Z"), Some(&format!("2026-{to}:00:00Z")), step)
+        };
+        assert_eq!(label("03-28T23", "03-29T22", Step::Day), "Sun 2026-03-29 (23 h)");
+        assert_eq!(label("10-24T22", "10-25T23", Step::Day), "Sun 2026-10-25 (25 h)");
+        assert_eq!(label("10-25T23", "10-26T23", Step::Day), "Mon 2026-10-26");
+        assert_eq!(label("10-25T00", "10-25T01", Step::Hour), "2026-10-25 02:00 CEST");
+        assert_eq!(label("10-25T01", "10-25T02", Step::Hour), "2026-10-25 02:00 CET");
+        assert_eq!(label("10-18T22", "10-25T23", Step::Week), "Mon 2026-10-19");
+        assert_eq!(label("10-29T23", "10-31T23", Step::Month), "2026-10 (2.0 d)");
+    }
+
+    #[test]
+    fn steps_that_follow_each_other_have_places_that_do() {
+        let apart = |step| paris().place("2026-10-31T23:00:00Z", step) - paris().place("2026-10-24T22:00:00Z", step);
+        assert_eq!([Step::Quarter, Step::Hour, Step::Day, Step::Week, Step::Month].map(apart), [676, 169, 7, 1, 1]);
+    }
+
+    #[test]
+    fn a_range_says_no_more_than_it_must() {
+        let range =
+            |from: &str, to: &str| paris().range(&Times { from: format!("{from}:00:00Z"), to: format!("{to}:00:00Z") });
+        assert_eq!(range("2026-11-22T19", "2026-11-22T21"), "from 2026-11-22 20:00 to 22:00 Europe/Paris");
+        assert_eq!(range("2026-11-22T19", "2262-01-01T00"), "since 2026-11-22 20:00 Europe/Paris");
+        assert_eq!(range("1970-01-01T00", "2262-01-01T00"), "at any time");
+    }
+}

@@ -1,0 +1,126 @@
+//! Asks a cluster about its rollups, and puts refusals in the words of the command line.
+
+use super::flags::{Parameters, flag};
+use crate::connection::{Connection, timeout};
+use crate::failure::{Exit, Failure};
+use hourmark_client::{Client, Download, Error, encode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Whom to ask, and how.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Cluster")]
+pub struct Asking {
+    #[command(flatten)]
+    pub connection: Connection,
+    /// linearizable: contains all acked events; local: what the asked node has, at once, even without a majority
+    #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
+    consistency: Consistency,
+    /// With --consistency local: wait until the answer contains the write that gave this token
+    #[arg(long, value_name = "TOKEN")]
+    after: Option<String>,
+    /// Give up after this long without an answer
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
+    timeout: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Consistency {
+    Linearizable,
+    Local,
+}
+
+/// A client that asks as the flags say.
+pub struct Asker<'a> {
+    client: Client,
+    asking: &'a Asking,
+}
+
+/// A page of `/v1/apps`.
+#[derive(Deserialize)]
+pub struct AppsPage {
+    pub apps: Vec<App>,
+    pub next: Option<String>,
+}
+
+/// An app that has events.
+#[derive(Serialize, Deserialize)]
+pub struct App {
+    pub app_id: String,
+    pub first_hour: String,
+    pub last_hour: String,
+}
+
+impl<'a> Asker<'a> {
+    /// Reads the files that the flags name.
+    pub fn new(asking: &'a Asking) -> Result<Asker<'a>, Failure> {
+        Ok(Asker { client: asking.connection.client()?, asking })
+    }
+
+    /// Asks `/v1/{what}`.
+    pub async fn ask<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
+        self.client.ask(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
+    }
+
+    /// Asks `/v1/{what}` for a file.
+    pub async fn download(&self, what: &str, parameters: Parameters) -> Result<Download, Failure> {
+        self.client.download(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
+    }
+
+    /// A page of the apps that begin with `prefix`.
+    pub async fn apps(&self, prefix: Option<&str>, cursor: Option<String>) -> Result<AppsPage, Failure> {
+        self.ask("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
+    }
+
+    /// The app of this name, if it has events. It is the first of those that begin so.
+    pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
+        let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
+        Ok(self.ask::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
+    }
+
+    /// A command of this program that asks the same cluster.
+    pub fn command(&self, words: &str) -> String {
+        format!("{} {words}{}", crate::process::program(), self.asking.connection.flags())
+    }
+
+    /// Apps are never in the path: URL libraries resolve `.` and `..` there, and proxies decode `%2F`.
+    fn path(&self, what: &str, mut parameters: Parameters) -> String {
+        let consistency = (self.asking.consistency == Consistency::Local).then(|| "local".to_owned());
+        parameters.extend([("consistency", consistency), ("after", self.asking.after.clone())]);
+        let given = parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", encode(&value?))));
+        format!("/v1/{what}?{}", given.collect::<Vec<_>>().join("&"))
+    }
+}
+
+fn failure(error: Error) -> Failure {
+    let failure = Failure::from(error);
+    Failure { message: in_flags(&failure.message).unwrap_or(failure.message), ..failure }
+}
+
+/// The refusal of a parameter, as one of its flag.
+fn in_flags(message: &str) -> Option<String> {
+    let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
+    let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
+    let why = ["from", "last", "compare", "below"].into_iter().fold(why.to_owned(), named);
+    let older = if why == "is not known here" { "\nIs that node older than this program?" } else { "" };
+    Some(format!("{}: {why}{older}", flag(name)))
+}
+
+/// The failure for an answer that cannot be read.
+pub fn unreadable(error: impl std::fmt::Display) -> Failure {
+    Failure::new(Exit::Failed, format!("the server's answer is not one of this version: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_names_flags() {
+        assert_eq!(in_flags("parameter by: a change needs `compare`").unwrap(), "--by: a change needs --compare");
+        assert_eq!(in_flags("parameter q: no").unwrap(), "--quantiles: no");
+        assert!(in_flags("parameter last: is not known here").unwrap().ends_with("older than this program?"));
+        assert_eq!(in_flags("no answer: parameter q: no"), None);
+    }
+}

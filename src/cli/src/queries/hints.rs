@@ -1,0 +1,148 @@
+//! What to type next when a question finds nothing. The work is bounded, and a hint that cannot be had is left out.
+
+use super::client::{App, Asker};
+use super::flags::{Compare, Parameters, Selection, as_flags};
+use crate::output::times::Clock;
+use crate::process::quoted;
+use futures::future::join_all;
+use jiff::ToSpan as _;
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a hint may keep people from the failure that it belongs to.
+const TIME_MAX: Duration = Duration::from_secs(3);
+
+/// Pages of 1000 apps that are read for the newest events.
+const PAGES_MAX: usize = 5;
+
+const NEIGHBOURS_MAX: usize = 3;
+
+/// Lines for an app that has no events in a range: when it has some, or which apps have names like it. Each begins with its line break.
+pub async fn for_app(asker: &Asker<'_>, name: &str, clock: &Clock) -> String {
+    let hint = async {
+        if let Some(App { first_hour, last_hour, .. }) = asker.app(name).await.ok()? {
+            let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
+            return Some(format!("\nIts first hour with events is {first}, its last {last} {}.", clock.zone()));
+        }
+        let near: Vec<_> = nearest(name, &candidates(asker, name).await).into_iter().map(quoted).collect();
+        Some(match near.split_last() {
+            None => format!("\nThese have events:\n  {}", asker.command("apps")),
+            Some((only, [])) => format!("\nDid you mean {only}?"),
+            Some((last, others)) => format!("\nDid you mean {} or {last}?", others.join(", ")),
+        })
+    };
+    tokio::time::timeout(TIME_MAX, hint).await.ok().flatten().unwrap_or_default()
+}
+
+/// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it
+/// compares weeks. Each begins with its line break.
+pub async fn for_range(
+    asker: &Asker<'_>,
+    selection: &Selection,
+    clock: &Clock,
+    compare: Option<Compare>,
+    words: &str,
+) -> String {
+    let Ok(Some((newest, is_sure))) = tokio::time::timeout(TIME_MAX, newest(asker, selection)).await else {
+        return String::new();
+    };
+    let Some(hour) = newest else {
+        return match (is_sure, selection.prefix.is_some() || selection.contains.is_some()) {
+            (true, false) => format!("\nThere are no events yet. Send some:\n  {}", asker.command("send FILE")),
+            _ => format!("\nThese apps have events:\n  {}", asker.command("apps")),
+        };
+    };
+    let end = clock.at(&hour).date().saturating_add(1.day());
+    let start = end.saturating_sub(if compare == Some(Compare::Week) { 7.days() } else { 1.day() });
+    let range: Parameters = vec![("from", Some(start.to_string())), ("to", Some(end.to_string()))];
+    let which = if is_sure { "The newest events are" } else { "There are events" };
+    let command = asker.command(&format!("{words}{}", as_flags(&range)));
+    format!("\n{which} in the hour from {} {}:\n  {command}", clock.minute(&hour), clock.zone())
+}
+
+/// The last hour of the selected apps, and whether all of them were looked at.
+async fn newest(asker: &Asker<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
+    let (mut newest, mut cursor) = (None, None);
+    for _ in 0..PAGES_MAX {
+        let page = asker.apps(selection.prefix.as_deref(), cursor).await.ok()?;
+        let selected = page.apps.into_iter().filter(|app| selection.is_contained_in(&app.app_id));
+        (newest, cursor) = (newest.max(selected.map(|app| app.last_hour).max()), page.next);
+        if cursor.is_none() {
+            break;
+        }
+    }
+    Some((newest, cursor.is_none()))
+}
+
+#[derive(Deserialize)]
+struct Names {
+    apps: Vec<Name>,
+    next: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Name {
+    app_id: String,
+}
+
+/// All apps if they are one page. Else also pages of those that begin as the name does, for a slip after that, and of those with events
+/// in the last day that end as it does, for a slip before.
+async fn candidates(asker: &Asker<'_>, name: &str) -> BTreeSet<String> {
+    let Ok(first) = asker.ask::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
+    let (letters, mut questions) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
+    if first.next.is_some() {
+        let all = letters.len();
+        let lengths =
+            BTreeSet::from([all - 1, all.saturating_sub(2), all.saturating_sub(3), all * 3 / 4, all / 2, all / 4, 1]);
+        let beginnings =
+            lengths.into_iter().filter(|length| *length > 0).map(|length| letters[..length].iter().collect());
+        questions.extend(beginnings.map(|prefix| ("apps", vec![("prefix", Some(prefix))])));
+        let ending = [("by", "name"), ("limit", "1000"), ("last", "24h"), ("q", "1")];
+        let ending = ending.into_iter().map(|(name, value)| (name, Some(value.to_owned())));
+        questions.push(("top", ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect()));
+    }
+    // One that is slow must not cost the others' names.
+    let ask = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, asker.ask::<Names>(what, parameters));
+    let pages = join_all(questions.into_iter().map(ask)).await.into_iter().flatten().flatten();
+    pages.chain([first]).flat_map(|page| page.apps).map(|app| app.app_id).collect()
+}
+
+/// The names that are fewest slips away, one in three letters at most; or else those that have the name in them.
+fn nearest<'a>(name: &str, candidates: &'a BTreeSet<String>) -> Vec<&'a str> {
+    let name = name.to_lowercase();
+    let length = name.chars().count();
+    let slips_max = (length / 3).clamp(1, 4);
+    let distance = |other: &str| {
+        let other = other.to_lowercase();
+        let slips = (other.chars().count().abs_diff(length) <= slips_max).then(|| strsim::osa_distance(&name, &other));
+        slips.filter(|slips| *slips <= slips_max).or(other.contains(&name).then_some(slips_max + 1))
+    };
+    let harmless = candidates.iter().filter(|other| !other.contains(char::is_control));
+    let near: BTreeSet<_> = harmless.filter_map(|other| Some((distance(other)?, other.as_str()))).collect();
+    let best = near.first().map(|(distance, _)| *distance);
+    near.into_iter()
+        .filter(|(distance, _)| Some(*distance) == best)
+        .take(NEIGHBOURS_MAX)
+        .map(|(_, name)| name)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_names_are_told_and_no_far_ones() {
+        let apps = ["cart", "checkout", "checkout-eu", "search", "shop/pay-1", "shop/pay-2"].map(str::to_owned).into();
+        for (name, near) in [
+            ("chekcout", &["checkout"][..]),
+            ("CART", &["cart"]),
+            ("xearch", &["search"]),
+            ("pay", &["shop/pay-1", "shop/pay-2"]),
+            ("billing", &[]),
+        ] {
+            assert_eq!(nearest(name, &apps), near, "{name}");
+        }
+    }
+}

@@ -1,0 +1,389 @@
+//! The HTTP client of the command line and of tests: one cluster, several servers, safe retries.
+//!
+//! A request goes to one server. If that does not answer, or answers with a status that allows a retry (408, 429, 5xx), the
+//! next one is tried. A server that failed is skipped for a while, longer after each failure, and at least as long as its
+//! `Retry-After` says. Every request may be sent twice without harm: questions change nothing, erasures carry a key, and
+//! events a producer and a sequence. So a failed attempt is only reported when the time for retries is over.
+//!
+//! What will not pass by itself is reported at once: a redirect, a refused certificate, and for questions the error page of a proxy.
+
+mod attempt;
+mod download;
+mod error;
+mod page;
+mod servers;
+mod tls;
+
+pub use download::Download;
+pub use error::{Error, Refusal};
+pub use servers::without_secret;
+pub use tls::{Credentials, Encrypter};
+
+use attempt::{Cause, Reply, attempt, attempt_download};
+use bytes::Bytes;
+use error::in_seconds;
+use hourmark_api::SecurityAnswer;
+use hourmark_model::format::Token;
+use reqwest::{RequestBuilder, StatusCode, header};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use servers::Servers;
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Limit for connecting to a server.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Time that is kept for one last attempt, even if all servers are still to be skipped.
+const LAST_ATTEMPT: Duration = Duration::from_millis(500);
+
+/// Limit for one attempt: half as long again as a node lets a request wait by default.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The slowest upload to wait for, in bytes a second. After an attempt that timed out, the next ones get the time that the
+/// body takes at this rate on top.
+const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 16 * 1024;
+
+/// How much longer than the timeout an attempt may take. A node with the same timeout explains at its end why it has no
+/// answer, which is worth waiting for.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// After how long without an answer to call the function of [`Client::notifying`].
+const NOTIFY_AFTER: Duration = Duration::from_secs(1);
+
+/// A client of one cluster.
+#[derive(Debug)]
+pub struct Client {
+    http: reqwest::Client,
+    servers: Servers,
+    credentials: Credentials,
+    /// [`ATTEMPT_TIMEOUT`]; less in tests.
+    attempt_timeout: Duration,
+    /// Gets a line when there is no answer for long; `has_notified` is set until there is one.
+    notify: Option<fn(&str)>,
+    has_notified: AtomicBool,
+}
+
+/// Methods that change something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    /// `PUT`: sets the state that the path names.
+    Put,
+    /// `DELETE`: removes what the path names.
+    Delete,
+    /// `POST`: does what the body says.
+    Post,
+}
+
+impl From<Method> for reqwest::Method {
+    fn from(method: Method) -> reqwest::Method {
+        match method {
+            Method::Put => reqwest::Method::PUT,
+            Method::Delete => reqwest::Method::DELETE,
+            Method::Post => reqwest::Method::POST,
+        }
+    }
+}
+
+/// Events to send, as one request.
+#[derive(Debug, Clone)]
+pub struct Events<'a> {
+    /// The events, written as `media_type` says, compressed if `encoding` says so.
+    pub body: Bytes,
+    /// `application/x-ndjson` or another type that nodes accept.
+    pub media_type: &'static str,
+    /// `gzip` or `zstd`.
+    pub encoding: Option<&'static str>,
+    /// The name of the sender. With `sequence` it makes retries safe.
+    pub producer: &'a str,
+    /// The number of the request. It must never be used with another body.
+    pub sequence: u64,
+    /// How many rejected lines the answer may list.
+    pub errors_max: usize,
+}
+
+/// The answer to events, which are then on disk on a majority of the replicas.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct Receipt {
+    /// Events that were counted by this request.
+    pub accepted: u64,
+    /// Events that had been counted before.
+    pub duplicate: u64,
+    /// Lines that were refused.
+    pub rejected: u64,
+    /// Reasons, line by line; can be fewer than `rejected`.
+    #[serde(default)]
+    pub errors: Vec<LineError>,
+    /// Named in a read, it makes the answer include these events.
+    #[serde(default)]
+    pub token: Option<String>,
+    /// What may be wrong with accepted events.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}
+
+/// Why a line was refused.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, serde::Serialize)]
+pub struct LineError {
+    /// Number of the line in the body, from 1.
+    pub line: u64,
+    /// A stable word for the reason.
+    pub code: String,
+    /// A sentence for people.
+    pub message: String,
+}
+
+/// What a request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// Somebody waits for its answer, and loses nothing if it fails.
+    Question,
+    /// It may have been carried out although a proxy says that it failed, so it is worth more attempts.
+    Change,
+    /// A question whose answer may be of any size, and is read by the caller.
+    Download,
+}
+
+impl Client {
+    /// A client of the cluster whose nodes serve at `addresses`: URLs or `host:port`, at least one.
+    pub fn new(addresses: &[String]) -> Result<Client, Error> {
+        Client::with(addresses, &Credentials::default())
+    }
+
+    /// Like [`Client::new`], with what it trusts and shows.
+    pub fn with(addresses: &[String], credentials: &Credentials) -> Result<Client, Error> {
+        let servers = Servers::new(addresses)?;
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            // Following one would turn a POST into a GET, or take events elsewhere.
+            .redirect(reqwest::redirect::Policy::none())
+            .tls_backend_preconfigured(credentials.config(servers.has_tls()))
+            .default_headers(
+                credentials.authorization().map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
+            )
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(ATTEMPT_TIMEOUT)
+            .build()
+            .expect("a client with settings of TLS and without proxies needs nothing that could be missing");
+        Ok(Client {
+            http,
+            servers,
+            credentials: credentials.clone(),
+            attempt_timeout: ATTEMPT_TIMEOUT,
+            notify: None,
+            has_notified: AtomicBool::new(false),
+        })
+    }
+
+    /// A client of one node of the same cluster, which is protected as `security` says. It speaks TLS if this one and the cluster do.
+    pub fn of_node(&self, address: &str, security: &SecurityAnswer) -> Result<Client, Error> {
+        let is_https = self.servers.has_tls() && security.https;
+        let server = format!("{}://{address}", if is_https { "https" } else { "http" });
+        if security.needs_key && self.servers.has_tls() && !is_https {
+            let why =
+                "it speaks no TLS, and a key for https is not sent without; name the nodes themselves in --server";
+            return Err(Error::Unreachable { server, why: why.to_owned() });
+        }
+        let mut credentials = self.credentials.clone();
+        // An open cluster needs none, and a password may be that of a proxy.
+        credentials.key = self.servers.password().or(credentials.key).filter(|_| security.needs_key);
+        Client::with(&[server], &credentials)
+    }
+
+    /// Has `notify` called with a line for people when a request has had no answer for a second, at most once until there is
+    /// an answer.
+    pub fn notifying(self, notify: fn(&str)) -> Client {
+        Client { notify: Some(notify), ..self }
+    }
+
+    /// Sends a GET request to any server and parses the JSON answer. `path` includes the query.
+    ///
+    /// `timeout`: how long to try; an attempt is cut off then.
+    pub async fn ask<T: DeserializeOwned>(&self, path: &str, timeout: Duration) -> Result<T, Error> {
+        self.exchange(Kind::Question, |http, base| http.get(format!("{base}{path}")), timeout).await
+    }
+
+    /// Like [`Client::ask`], for an answer of any size and type. Only its beginning is tried again.
+    ///
+    /// `timeout`: how long to try, and how long the answer may pause.
+    pub async fn download(&self, path: &str, timeout: Duration) -> Result<Download, Error> {
+        let give_up = Instant::now() + timeout;
+        let build = |http: &reqwest::Client, base: &str| http.get(format!("{base}{path}"));
+        self.try_servers(Kind::Download, 0, 0, build, || give_up).await?.download(timeout)
+    }
+
+    /// Sends a request that changes something to any server, and parses the JSON answer. It may be carried out more than
+    /// once.
+    pub async fn change<T: DeserializeOwned>(&self, method: Method, path: &str, timeout: Duration) -> Result<T, Error> {
+        self.exchange(Kind::Change, |http, base| http.request(method.into(), format!("{base}{path}")), timeout).await
+    }
+
+    /// Like [`Client::change`], with a body of JSON. All attempts have this `Idempotency-Key`, so it is carried out once.
+    pub async fn change_once<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        json: &str,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<T, Error> {
+        let build = |http: &reqwest::Client, base: &str| {
+            let request = http.request(method.into(), format!("{base}{path}")).header("Idempotency-Key", key);
+            request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned())
+        };
+        self.exchange(Kind::Change, build, timeout).await
+    }
+
+    async fn exchange<T: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
+        timeout: Duration,
+    ) -> Result<T, Error> {
+        let give_up = Instant::now() + timeout;
+        let reply = self.try_servers(kind, 0, 0, build, || give_up).await?;
+        if !reply.status.is_success() {
+            return Err(reply.refusal());
+        }
+        reply.json()
+    }
+
+    /// Sends events until a server acks or refuses them.
+    ///
+    /// `give_up`: called before and after each attempt, returns when to stop trying; this may change. The first server
+    /// depends on the sequence, so that parallel requests are spread over all.
+    pub async fn send(&self, events: &Events<'_>, give_up: impl Fn() -> Instant) -> Result<Receipt, Error> {
+        let build = |http: &reqwest::Client, base: &str| {
+            let request = http
+                .post(format!("{base}/v1/events?errors_max={}", events.errors_max))
+                .header(header::CONTENT_TYPE, events.media_type)
+                .header("Hourmark-Producer", events.producer)
+                .header("Hourmark-Sequence", events.sequence)
+                .body(events.body.clone());
+            match events.encoding {
+                Some(encoding) => request.header(header::CONTENT_ENCODING, encoding),
+                None => request,
+            }
+        };
+        let first = usize::try_from(events.sequence % self.servers.count() as u64).expect("below a usize");
+        let reply = self.try_servers(Kind::Change, first, events.body.len(), build, give_up).await?;
+        match reply.status {
+            // If no line of a body is an event, the status is 400, but the body is still a receipt.
+            StatusCode::OK => reply.json(),
+            StatusCode::BAD_REQUEST => reply.json().map_err(|_: Error| reply.refusal()),
+            _ => Err(reply.refusal()),
+        }
+    }
+
+    /// Tries one server after the other until one gives a [`Reply`] or `give_up` has passed.
+    async fn try_servers(
+        &self,
+        kind: Kind,
+        first: usize,
+        body_bytes: usize,
+        build: impl Fn(&reqwest::Client, &str) -> RequestBuilder,
+        give_up: impl Fn() -> Instant,
+    ) -> Result<Reply, Error> {
+        let started = Instant::now();
+        let mut last = String::new();
+        let mut was_reached = false;
+        let mut attempt_max = self.attempt_timeout;
+        let mut hopeless = BTreeSet::new();
+        loop {
+            // A skipped server is used all the same when only the time for the last attempt is left.
+            let (server, usable_at) = self.servers.choose(first);
+            let gives_up = give_up();
+            let is_last = usable_at + LAST_ATTEMPT >= gives_up;
+            let starts_at = if is_last { gives_up.checked_sub(LAST_ATTEMPT).unwrap_or(gives_up) } else { usable_at };
+            let notify_at = started + NOTIFY_AFTER;
+            if !last.is_empty() && starts_at > notify_at {
+                tokio::time::sleep_until(notify_at).await;
+                self.notify(&last, gives_up);
+            }
+            tokio::time::sleep_until(starts_at).await;
+            let base = self.servers.base(server);
+            let time_left = give_up().saturating_duration_since(Instant::now());
+            let request = build(&self.http, self.servers.url(server));
+            let attempted = match kind {
+                // A node may have to read all apps once before it begins, and a second attempt would begin anew.
+                Kind::Download => attempt_download(base, request, time_left + GRACE).await,
+                _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max))).await,
+            };
+            match attempted {
+                Ok(reply) => {
+                    self.has_notified.store(false, Ordering::Relaxed);
+                    self.servers.succeeded(server);
+                    return Ok(reply);
+                }
+                Err(failed) => {
+                    tracing::debug!(server = base, why = %failed.why, "attempt failed");
+                    self.servers.failed(server, failed.pause);
+                    was_reached |= failed.cause.was_reached();
+                    let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
+                    if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {
+                        hopeless.insert(server);
+                    }
+                    if hopeless.len() == self.servers.count() {
+                        return Err(Error::Unreachable { server: base.to_owned(), why: failed.why });
+                    }
+                    // If the attempt was cut short by the end of the retries, the reason before it says more.
+                    if last.is_empty() || !(is_timeout && time_left < attempt_max) {
+                        last = format!("{base}: {}", failed.why);
+                    }
+                    // Only after a timeout: the first attempt must not wait long for a silent server.
+                    if is_timeout {
+                        let upload = Duration::from_secs(body_bytes as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
+                        attempt_max = self.attempt_timeout + upload;
+                    }
+                }
+            }
+            if is_last {
+                tokio::time::sleep_until(gives_up).await;
+            }
+            if Instant::now() >= give_up() {
+                break;
+            }
+        }
+        Err(Error::Unavailable { servers: self.servers.to_string(), waited: started.elapsed(), last, was_reached })
+    }
+
+    /// Reports why there is no answer yet, at most once until there is one.
+    fn notify(&self, last: &str, gives_up: Instant) {
+        if let Some(notify) = self.notify
+            && !self.has_notified.swap(true, Ordering::Relaxed)
+        {
+            let left = in_seconds(gives_up.saturating_duration_since(Instant::now()));
+            notify(&format!("no answer yet from {last}; trying for {left} more"));
+        }
+    }
+}
+
+/// Percent-encodes a text for a segment of a path or a value in a query.
+pub fn encode(text: &str) -> String {
+    use std::fmt::Write as _;
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~') {
+            encoded.push(byte.into());
+        } else {
+            write!(encoded, "%{byte:02X}").expect("writing to a String cannot fail");
+        }
+    }
+    encoded
+}
+
+/// Joins the tokens of several receipts into one that stands for all their events. Ignores texts that are no tokens.
+pub fn join_tokens<'a>(tokens: impl Iterator<Item = &'a str>) -> String {
+    let mut joined = Token::default();
+    for token in tokens.filter_map(|token| token.parse::<Token>().ok()) {
+        for (partition, offset) in token.offsets() {
+            joined.add(partition, offset);
+        }
+    }
+    joined.to_string()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,267 @@
+use super::*;
+use axum::Router;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Serves `router` on a free port until the runtime ends, and returns the address.
+async fn serve(router: Router) -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let tasks = cluster_base::environment::Tasks::new(Arc::new(cluster_base::environment::ThreadPool::default()));
+    tasks.spawn("fake node", async move { axum::serve(listener, router).await.unwrap() });
+    address
+}
+
+/// An address without a server.
+fn nobody() -> String {
+    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+}
+
+fn problem(status: u16, code: &str) -> Response {
+    problem_after(status, code, 0)
+}
+
+fn problem_after(status: u16, code: &str, seconds: u64) -> Response {
+    let body = format!(r#"{{"type":"about:blank","title":"t","status":{status},"detail":"because","code":"{code}"}}"#);
+    (StatusCode::from_u16(status).unwrap(), [("retry-after", seconds.to_string())], body).into_response()
+}
+
+fn events(body: &str) -> Events<'static> {
+    let body = Bytes::copy_from_slice(body.as_bytes());
+    Events { body, media_type: "application/x-ndjson", encoding: None, producer: "p", sequence: 7, errors_max: 100 }
+}
+
+fn soon() -> Instant {
+    Instant::now() + Duration::from_secs(20)
+}
+
+#[tokio::test]
+async fn fails_over_from_a_dead_server_to_a_living_one() {
+    let living = serve(Router::new().route("/x", get(async || "[1, 2]"))).await;
+    let client = Client::new(&[nobody(), living]).unwrap();
+    let answer: Vec<u64> = client.ask("/x", Duration::from_secs(20)).await.unwrap();
+    assert_eq!(answer, [1, 2]);
+}
+
+#[tokio::test]
+async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
+    let client = Client::new(&[nobody()]).unwrap();
+    let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
+    assert!(matches!(error, Error::Unavailable { .. }));
+    assert!(error.to_string().to_lowercase().contains("refused"), "{error}");
+}
+
+#[tokio::test]
+async fn a_silent_server_is_given_up_at_the_timeout() {
+    let silent = serve(Router::new().route("/x", get(std::future::pending::<()>))).await;
+    let client = Client::new(&[silent]).unwrap();
+    let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
+    assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("no answer in time")), "{error}");
+}
+
+#[tokio::test]
+async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
+    static TOLD: std::sync::Mutex<Vec<(String, Instant)>> = std::sync::Mutex::new(Vec::new());
+    let server = nobody();
+    let client = Client::new(std::slice::from_ref(&server)).unwrap();
+    let client = client.notifying(|line| TOLD.lock().unwrap().push((line.to_owned(), Instant::now())));
+    let begin = Instant::now();
+    client.ask::<u64>("/x", Duration::from_millis(500)).await.unwrap_err();
+    assert!(TOLD.lock().unwrap().is_empty(), "a short wait is not worth a line");
+    let error = client.ask::<u64>("/x", Duration::from_secs(4)).await.unwrap_err();
+    assert!(matches!(error, Error::Unavailable { was_reached: false, .. }), "{error}");
+    let told = TOLD.lock().unwrap();
+    let [(line, at)] = told.as_slice() else { panic!("{told:?}") };
+    assert!(line.contains(&server) && line.to_lowercase().contains("refused"), "{line}");
+    assert!(line.ends_with("; trying for 3 s more") || line.ends_with("; trying for 2.9 s more"), "{line}");
+    assert!(*at - begin < Duration::from_secs(3), "{:?}", *at - begin);
+}
+
+#[tokio::test]
+async fn an_answer_that_comes_just_at_the_timeout_counts() {
+    let refuse = get(async || {
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        problem_after(503, "unavailable", 1)
+    });
+    let client = Client::new(&[serve(Router::new().route("/x", refuse)).await]).unwrap();
+    let error = client.ask::<u64>("/x", Duration::from_millis(550)).await.unwrap_err();
+    let Error::Unavailable { last, was_reached: true, .. } = error else { panic!("{error}") };
+    assert!(last.contains("503 unavailable: because"), "{last}");
+}
+
+#[tokio::test]
+async fn a_refusal_is_typed_and_not_repeated() {
+    let asked = Arc::new(AtomicUsize::new(0));
+    let counter = asked.clone();
+    let refuse = get(async move || {
+        counter.fetch_add(1, Ordering::Relaxed);
+        problem(404, "unknown_app")
+    });
+    let server = serve(Router::new().route("/x", refuse)).await;
+    let error = Client::new(&[server]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    let Error::Refused(refusal) = error else { panic!("{error}") };
+    assert_eq!((refusal.status, refusal.code.as_str(), refusal.detail.as_str()), (404, "unknown_app", "because"));
+    assert_eq!(asked.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn events_are_sent_again_unchanged_until_they_are_answered() {
+    let seen = Arc::new(std::sync::Mutex::new(Vec::new()));
+    let record = seen.clone();
+    let handler = post(async move |headers: HeaderMap, body: Bytes| {
+        let mut seen = record.lock().unwrap();
+        let header = |name: &str| headers[name].to_str().unwrap().to_owned();
+        seen.push((header("hourmark-producer"), header("hourmark-sequence"), header("content-type"), body));
+        match seen.len() {
+            1 => problem(503, "unavailable"),
+            2 => problem(429, "busy"),
+            _ => r#"{"accepted":1,"duplicate":0,"rejected":0,"errors":[],"token":"0.1"}"#.into_response(),
+        }
+    });
+    let server = serve(Router::new().route("/v1/events", handler)).await;
+    let receipt = Client::new(&[server]).unwrap().send(&events("{}\n"), soon).await.unwrap();
+    assert_eq!((receipt.accepted, receipt.token.as_deref()), (1, Some("0.1")));
+    let seen = seen.lock().unwrap();
+    assert_eq!(seen.len(), 3);
+    assert!(seen.iter().all(|request| *request == seen[0]));
+    assert_eq!(seen[0].0, "p");
+    assert_eq!(seen[0].1, "7");
+    assert_eq!(seen[0].2, "application/x-ndjson");
+}
+
+#[tokio::test]
+async fn a_large_body_gets_its_time_after_an_attempt_that_was_too_short() {
+    let slow = post(async |_: Bytes| {
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        r#"{"accepted":1,"duplicate":0,"rejected":0}"#
+    });
+    let server = serve(Router::new().route("/v1/events", slow)).await;
+    let client = Client { attempt_timeout: Duration::from_millis(200), ..Client::new(&[server]).unwrap() };
+    assert_eq!(client.send(&events(&"x".repeat(64 * 1024)), soon).await.unwrap().accepted, 1);
+    let give_up = Instant::now() + Duration::from_millis(500);
+    let small = client.send(&events("{}\n"), || give_up).await;
+    assert!(matches!(small, Err(Error::Unavailable { .. })), "{small:?}");
+}
+
+#[tokio::test]
+async fn a_body_of_bad_lines_only_is_a_receipt_but_another_400_is_a_refusal() {
+    let bad_lines = post(async || {
+        let errors =
+            r#"{"accepted":0,"duplicate":0,"rejected":1,"errors":[{"line":1,"code":"invalid_json","message":"m"}]}"#;
+        (StatusCode::BAD_REQUEST, errors)
+    });
+    let server = serve(Router::new().route("/v1/events", bad_lines)).await;
+    let receipt = Client::new(&[server]).unwrap().send(&events("x\n"), soon).await.unwrap();
+    assert_eq!((receipt.rejected, receipt.errors[0].line), (1, 1));
+
+    let refusing = serve(Router::new().route("/v1/events", post(async || problem(400, "bad_parameter")))).await;
+    let error = Client::new(&[refusing]).unwrap().send(&events("x\n"), soon).await.unwrap_err();
+    assert!(matches!(error, Error::Refused(refusal) if refusal.code == "bad_parameter"));
+}
+
+#[tokio::test]
+async fn an_answer_that_is_not_ours_is_called_foreign() {
+    let server = serve(Router::new().route("/x", get(async || "<html>"))).await;
+    let error = Client::new(&[server]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    assert!(matches!(error, Error::Foreign { .. }), "{error}");
+}
+
+#[test]
+fn any_app_id_becomes_one_segment() {
+    assert_eq!(encode("checkout-1.v_2~"), "checkout-1.v_2~");
+    assert_eq!(encode("a/b?c%d e#f+ü"), "a%2Fb%3Fc%25d%20e%23f%2B%C3%BC");
+}
+
+#[test]
+fn joined_tokens_include_every_write() {
+    assert_eq!(join_tokens(["0.3-2.9", "nonsense", "2.4-5.1"].into_iter()), "0.3-2.9-5.1");
+    assert_eq!(join_tokens(std::iter::empty()), "-");
+}
+
+#[tokio::test]
+async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
+    let asked = Arc::new(AtomicUsize::new(0));
+    let count = asked.clone();
+    let later = move || {
+        let is_first = count.fetch_add(1, Ordering::Relaxed) == 0;
+        async move {
+            if is_first {
+                ([("retry-after", "30")], StatusCode::SERVICE_UNAVAILABLE).into_response()
+            } else {
+                "7".into_response()
+            }
+        }
+    };
+    let client = Client::new(&[serve(Router::new().route("/x", get(later))).await]).unwrap();
+    assert_eq!(client.ask::<u64>("/x", Duration::from_millis(900)).await.unwrap(), 7);
+    assert_eq!(asked.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test]
+async fn retries_go_on_until_the_timeout_and_the_most_telling_reason_is_given() {
+    let refuses = || async { problem_after(503, "unavailable", 30) };
+    let client = Client::new(&[serve(Router::new().route("/x", get(refuses))).await]).unwrap();
+    let begin = Instant::now();
+    let error = client.ask::<u64>("/x", Duration::from_millis(1200)).await.unwrap_err();
+    assert!(begin.elapsed() >= Duration::from_millis(1200), "{:?}", begin.elapsed());
+    let text = error.to_string();
+    assert!(text.starts_with("no answer within 1.") && text.contains("503 unavailable: because"), "{text}");
+}
+
+#[test]
+fn times_are_told_as_they_were() {
+    for (ms, text) in [(0, "0 s"), (150, "0.2 s"), (999, "1 s"), (9990, "10 s"), (10_049, "10 s"), (60_300, "60.3 s")] {
+        assert_eq!(in_seconds(Duration::from_millis(ms)), text);
+    }
+}
+
+#[tokio::test]
+async fn what_a_proxy_answers_is_named_in_one_line_at_once() {
+    let page = |title: &str| format!("<html>\r\n<head><title>{title}</title></head>\r\n<body>…</body></html>");
+    for (status, title, said) in [
+        (302, "Found", "redirects (302 Found) to \"https://login.test/\""),
+        (401, "Sign in", "401 Unauthorized with the page \"Sign in\""),
+        (413, "Too large", "client_max_body_size"),
+        (502, "Bad Gateway", "is a node running behind it?"),
+        (200, "Welcome", "it sent the page \"Welcome\""),
+    ] {
+        let asked = Arc::new(AtomicUsize::new(0));
+        let (counter, page) = (asked.clone(), page(title));
+        let answer = get(async move || {
+            counter.fetch_add(1, Ordering::Relaxed);
+            (StatusCode::from_u16(status).unwrap(), [("location", "https://login.test/?token=secret")], page)
+        });
+        let proxy = format!("http://user:secret@{}", serve(Router::new().route("/x", answer)).await);
+        let error = Client::new(&[proxy]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+        let line = error.to_string();
+        assert!(line.contains(said) && !line.contains(['\n', '<']) && !line.contains("secret"), "{line}");
+        assert_eq!(asked.load(Ordering::Relaxed), 1, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_without_a_node_is_passed_over_and_events_wait_for_it() {
+    let asked = Arc::new(AtomicUsize::new(0));
+    let restarting = post(async move || match asked.fetch_add(1, Ordering::Relaxed) {
+        0 | 1 => (StatusCode::BAD_GATEWAY, ""),
+        _ => (StatusCode::OK, r#"{"accepted":1,"duplicate":0,"rejected":0}"#),
+    });
+    let router = Router::new().route("/v1/events", restarting).route("/x", get(async || StatusCode::BAD_GATEWAY));
+    let (proxy, node) = (serve(router).await, serve(Router::new().route("/x", get(async || "7"))).await);
+    let both = Client::new(&[proxy.clone(), node]).unwrap();
+    assert_eq!(both.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap(), 7);
+    let give_up = soon();
+    assert_eq!(Client::new(&[proxy]).unwrap().send(&events("{}"), || give_up).await.unwrap().accepted, 1);
+}
+
+#[tokio::test]
+async fn a_server_that_speaks_no_tls_is_named_at_once() {
+    let plain = format!("https://{}", serve(Router::new()).await);
+    let error = Client::new(&[plain]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not speak TLS")), "{error}");
+}

@@ -1,0 +1,286 @@
+//! The settings of a node: where their values come from, and whether they fit together.
+//!
+//! A setting has one name in four spellings: `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the
+//! command line, `HOURMARK_MAX_FUTURE` in the environment. The first value that is found counts, in the order flag,
+//! environment, file, default. The help of `hourmark start` and `docs/configuration.md` are printed from [`SETTINGS`].
+
+mod memory;
+mod setting;
+mod settings;
+mod table;
+pub mod telemetry;
+
+pub use setting::Setting;
+pub use settings::Config;
+pub use table::SETTINGS;
+
+use hourmark_model::domain::{format_bytes, format_duration};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+/// Settings from the command line: their names and values (one, or several for a list).
+pub type Flags = BTreeMap<&'static str, Vec<String>>;
+
+/// Why a node cannot be started with a configuration. The message names the setting and says what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The configuration file cannot be read.
+    #[error("--config {}: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The configuration file is not TOML.
+    #[error("--config {}: not a TOML file: {reason}", path.display())]
+    NotToml {
+        /// The file.
+        path: PathBuf,
+        /// Where and why, without the line itself, which may have a secret.
+        reason: String,
+    },
+    /// The configuration file names a setting that does not exist.
+    #[error("--config {}: unknown setting `{name}`; `hourmark start --help` lists all settings", path.display())]
+    UnknownSetting {
+        /// The file.
+        path: PathBuf,
+        /// What it names.
+        name: String,
+    },
+    /// A setting has an invalid value.
+    #[error("{name} = {value:?} (from {origin}): {why}")]
+    Value {
+        /// The setting.
+        name: &'static str,
+        /// The value.
+        value: String,
+        /// The flag, variable or file that it came from.
+        origin: String,
+        /// The valid values.
+        why: String,
+    },
+    /// Two settings contradict each other.
+    #[error("{0}")]
+    Conflict(String),
+}
+
+impl Config {
+    /// Builds the configuration from the command line (`flags`), the `environment` (returns the value of a variable), the
+    /// TOML `file`, and the defaults, in this order of precedence. Then it is [validated](Config::validate).
+    ///
+    /// A variable that is set to an empty text counts as not set. A list from one place replaces that from another.
+    pub fn load(
+        flags: &Flags,
+        environment: impl Fn(&str) -> Option<String>,
+        file: Option<&Path>,
+    ) -> Result<Config, Error> {
+        let file = file.map(|path| read_table(path).map(|table| (path, table))).transpose()?;
+        // Some defaults follow from `memory_max`, so that is read first.
+        let memory_max = Config::read(Config::default(), flags, &environment, file.as_ref())?.memory_max;
+        let config = Config::read(Config::within(memory_max), flags, &environment, file.as_ref())?;
+        config.validate()?;
+        Ok(config)
+    }
+
+    fn read(
+        mut config: Config,
+        flags: &Flags,
+        environment: impl Fn(&str) -> Option<String>,
+        file: Option<&(&Path, toml::Table)>,
+    ) -> Result<Config, Error> {
+        if let Some((path, table)) = file {
+            config.take_file(path, table)?;
+        }
+        for setting in SETTINGS {
+            let variable = setting.variable();
+            if let Some(value) = environment(&variable).filter(|value| !value.is_empty()) {
+                config.take(setting, &[value], &variable)?;
+            }
+            if let Some(values) = flags.get(setting.name) {
+                config.take(setting, values, &setting.flag())?;
+            }
+        }
+        Ok(config)
+    }
+
+    /// The name of a new node that was given none.
+    pub fn first_name(&self) -> String {
+        let port = self.http_addr.rsplit_once(':').map_or("0", |(_, port)| port);
+        format!("node-{port}")
+    }
+
+    /// The address that clients are told. `port` is the real port of the HTTP listener. For a node that listens on every
+    /// interface, the host is the one that other nodes are told.
+    pub fn advertised_http_address(&self, port: &str) -> String {
+        if !self.advertise_http_addr.is_empty() {
+            return self.advertise_http_addr.clone();
+        }
+        let is_everywhere = is_unspecified(&self.http_addr);
+        let address = if is_everywhere { self.advertised_cluster_address() } else { &self.http_addr };
+        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+        format!("{host}:{port}")
+    }
+
+    fn advertised_cluster_address(&self) -> &String {
+        if self.advertise_cluster_addr.is_empty() { &self.cluster_addr } else { &self.advertise_cluster_addr }
+    }
+
+    /// A file that would be left unused is an error: its port would be open, and the operator would not know.
+    fn validate_files(&self) -> Result<(), Error> {
+        let has = |file: &String| !file.is_empty();
+        let needs = [
+            ("tls_cert", has(&self.tls_cert), "tls_key", has(&self.tls_key)),
+            ("tls_key", has(&self.tls_key), "tls_cert", has(&self.tls_cert)),
+            ("tls_client_ca", has(&self.tls_client_ca), "tls_cert", has(&self.tls_cert)),
+            ("cluster_cert", has(&self.cluster_cert), "cluster_key", has(&self.cluster_key)),
+            ("cluster_key", has(&self.cluster_key), "cluster_cert", has(&self.cluster_cert)),
+            ("cluster_cert", has(&self.cluster_cert), "cluster_ca", has(&self.cluster_ca)),
+            (
+                "cluster_ca",
+                has(&self.cluster_ca),
+                "tls_cert or cluster_cert",
+                has(&self.tls_cert) || has(&self.cluster_cert),
+            ),
+            ("join_token", self.join_token.is_some(), "cluster_ca", has(&self.cluster_ca)),
+        ];
+        match needs.into_iter().find(|(_, is_given, _, is_met)| *is_given && !is_met) {
+            Some((given, _, needed, _)) => Err(Error::Conflict(format!("{given} needs {needed} as well"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks what the limits of single settings cannot: whether settings fit together.
+    pub fn validate(&self) -> Result<(), Error> {
+        let conflict = |text: String| Err(Error::Conflict(text));
+        let Config { http_addr, cluster_addr, .. } = self;
+        if http_addr == cluster_addr && !http_addr.ends_with(":0") {
+            return conflict(format!("http_addr and cluster_addr are both {http_addr}: give them different ports"));
+        }
+        let cluster_addr = self.advertised_cluster_address();
+        if is_unspecified(cluster_addr) {
+            return conflict(format!(
+                "cluster_addr = {cluster_addr}: other nodes dial this address, so name the one that they reach this node \
+                 at, such as 10.0.0.5:3601, there or in advertise_cluster_addr"
+            ));
+        }
+        if !self.join.is_empty() && self.join.iter().all(|member| member == cluster_addr) {
+            return conflict(format!(
+                "join names only this node itself ({cluster_addr}): name another member, or leave join out to start a \
+                 cluster of its own"
+            ));
+        }
+        if self.inflight_bytes_max < self.body_bytes_max {
+            return conflict(format!(
+                "inflight_bytes_max = {} is below body_bytes_max = {}: no large body could ever enter; raise the first",
+                format_bytes(self.inflight_bytes_max),
+                format_bytes(self.body_bytes_max)
+            ));
+        }
+        if self.log_bytes_max < 4 * self.segment_bytes {
+            return conflict(format!(
+                "log_bytes_max = {} is below four times segment_bytes = {}: the log could not shrink by whole files; raise \
+                 the first or lower the second",
+                format_bytes(self.log_bytes_max),
+                format_bytes(self.segment_bytes)
+            ));
+        }
+        if self.election_timeout_min <= self.heartbeat_interval * 2 {
+            return conflict(format!(
+                "election_timeout_min = {} is not above twice heartbeat_interval = {}: one lost heartbeat would depose \
+                 a leader; raise the first or lower the second",
+                format_duration(self.election_timeout_min),
+                format_duration(self.heartbeat_interval)
+            ));
+        }
+        if self.election_timeout_max.as_millis() * 2 < self.election_timeout_min.as_millis() * 3 {
+            return conflict(format!(
+                "election_timeout_max = {} is below one and a half times election_timeout_min = {}: candidates would keep \
+                 splitting the vote; raise the first",
+                format_duration(self.election_timeout_max),
+                format_duration(self.election_timeout_min)
+            ));
+        }
+        self.validate_files()
+    }
+
+    fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
+        for (name, value) in table {
+            let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
+                return Err(Error::UnknownSetting { path: path.to_owned(), name: name.clone() });
+            };
+            self.take(setting, &toml_texts(value), &path.display().to_string())?;
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, setting: &Setting, values: &[String], origin: &str) -> Result<(), Error> {
+        setting.set(self, values).map_err(|why| Error::Value {
+            name: setting.name,
+            value: if setting.is_secret() { "***".to_owned() } else { values.join(",") },
+            origin: origin.to_owned(),
+            why,
+        })
+    }
+}
+
+fn read_table(path: &Path) -> Result<toml::Table, Error> {
+    let text = std::fs::read_to_string(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+    text.parse().map_err(|error: toml::de::Error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let reason = format!("line {}: {}", before.split('\n').count(), error.message());
+        Error::NotToml { path: path.to_owned(), reason }
+    })
+}
+
+/// Converts the value of a TOML key into the texts that a flag would have.
+fn toml_texts(value: &toml::Value) -> Vec<String> {
+    match value {
+        toml::Value::String(text) => vec![text.clone()],
+        toml::Value::Array(values) => values.iter().flat_map(toml_texts).collect(),
+        other => vec![other.to_string()],
+    }
+}
+
+/// Whether an address stands for every interface, so that nobody can connect to it.
+fn is_unspecified(address: &str) -> bool {
+    cluster::ip_of(address).is_some_and(|ip| ip.is_unspecified())
+}
+
+/// Prints `docs/configuration.md` from [`SETTINGS`].
+pub fn documentation() -> String {
+    let mut page = String::from(
+        "# Configuration\n\n\
+         <!-- Printed from src/config.rs; `UPDATE=1 cargo test -p hourmark --lib configuration_page` rewrites it. -->\n\n\
+         Every setting of a node can be given in four places. The first that is there wins:\n\n\
+         1. a flag of `hourmark start`: `--max-future 30m`\n\
+         2. an environment variable: `HOURMARK_MAX_FUTURE=30m`\n\
+         3. a key of the TOML file that `--config` (or `HOURMARK_CONFIG`) names: `max_future = \"30m\"`\n\
+         4. the default\n\n\
+         Defaults work untouched; most nodes need `data_dir`, the two addresses and `join`. A wrong or unknown setting is\n\
+         refused at the start with exit code 2 and a message that names it. Durations are whole numbers with a unit (`ns`,\n\
+         `us`, `ms`, `s`, `m`, `h`, `d`), which may be joined: `1h30m`. Sizes are whole numbers of bytes or with `KiB`, `MiB`,\n\
+         `GiB`. A list is given by repeating its flag, with commas in the variable, or as a TOML array; an empty variable\n\
+         counts as not set.\n",
+    );
+    for setting in SETTINGS {
+        let default = setting.default_text();
+        let default = if default.is_empty() { setting.empty_default.to_owned() } else { format!("`{default}`") };
+        write!(
+            page,
+            "\n## `{}`\n\n`{}` · `{}`\n\n{}\n\n- Takes: {}\n- Default: {default}\n- Why: {}\n",
+            setting.name,
+            setting.flag(),
+            setting.variable(),
+            setting.what,
+            setting.limit(),
+            setting.why
+        )
+        .expect("writing to a String cannot fail");
+    }
+    page
+}
+
+#[cfg(test)]
+mod tests;

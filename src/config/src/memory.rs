@@ -1,0 +1,25 @@
+//! How `memory_max` is divided. What is not given out here is for the program, the log's buffers, connections and the allocator.
+
+use super::settings::Config;
+
+impl Config {
+    /// The defaults of a node with this much memory.
+    pub(crate) fn within(memory_max: usize) -> Config {
+        Config { memory_max, inflight_bytes_max: memory_max / 2, cache_bytes: memory_max / 8, ..Config::default() }
+    }
+
+    /// Bytes of the store's page cache. The operating system caches its file as well.
+    pub fn store_cache_bytes(&self) -> u64 {
+        self.memory_max as u64 / 16
+    }
+
+    /// Bytes of changed rollups at which they are written out.
+    pub fn changed_rollups_bytes(&self) -> usize {
+        self.memory_max / 16 * 3
+    }
+
+    /// Bytes of one checkpoint of each partition together. While they are made and merged they take some eight times as much.
+    pub fn checkpoints_bytes(&self) -> usize {
+        self.memory_max / 32
+    }
+}

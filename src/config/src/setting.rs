@@ -1,0 +1,214 @@
+//! One setting: its spellings, and how its value is read and described.
+
+use super::settings::Config;
+use cluster::Secret;
+use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// A secret that people make up must be at least as long as 128 random bits in base64.
+const SECRET_LENGTH_MIN: usize = 22;
+
+/// One setting of a node.
+#[derive(Debug)]
+pub struct Setting {
+    /// Its key in the configuration file, snake_case.
+    pub name: &'static str,
+    /// What it does, in a sentence or two.
+    pub what: &'static str,
+    /// The reasons for the default and the limits.
+    pub why: &'static str,
+    /// Describes the default if it is empty.
+    pub empty_default: &'static str,
+    /// Whether `hourmark start -h` shows it: what a first-time user needs.
+    pub is_basic: bool,
+    pub(crate) kind: Kind,
+}
+
+/// The type of a setting, its field in [`Config`], and its limits.
+#[derive(Debug)]
+pub(crate) enum Kind {
+    Text(fn(&mut Config) -> &mut String),
+    File(fn(&mut Config) -> &mut String),
+    Secret(fn(&mut Config) -> &mut Option<Secret>),
+    Switch(fn(&mut Config) -> &mut bool),
+    Dialled(fn(&mut Config) -> &mut String),
+    Address(fn(&mut Config) -> &mut String),
+    Addresses(fn(&mut Config) -> &mut Vec<String>),
+    Origins(fn(&mut Config) -> &mut Vec<String>),
+    Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
+    DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
+    Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
+    Integer(fn(&mut Config) -> &mut u16, RangeInclusive<u16>),
+    Count(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
+    Ratio(fn(&mut Config) -> &mut f64, RangeInclusive<f64>),
+}
+
+impl Setting {
+    /// Its flag, like `--max-future`.
+    pub fn flag(&self) -> String {
+        format!("--{}", self.name.replace('_', "-"))
+    }
+
+    /// Its environment variable, like `HOURMARK_MAX_FUTURE`.
+    pub fn variable(&self) -> String {
+        format!("HOURMARK_{}", self.name.to_uppercase())
+    }
+
+    /// Its default as a user would write it; empty if [`Setting::empty_default`] describes it.
+    pub fn default_text(&self) -> String {
+        let mut config = Config::default();
+        match &self.kind {
+            Kind::Text(field) | Kind::File(field) | Kind::Dialled(field) | Kind::Address(field) => {
+                field(&mut config).clone()
+            }
+            Kind::Secret(_) => String::new(),
+            Kind::Switch(field) => field(&mut config).to_string(),
+            Kind::Count(field, _) => field(&mut config).to_string(),
+            Kind::Addresses(field) | Kind::Origins(field) => field(&mut config).join(","),
+            Kind::Duration(field, _) => format_duration(*field(&mut config)),
+            Kind::DurationOrOff(field, _) => field(&mut config).map_or("off".into(), format_duration),
+            Kind::Bytes(field, _) => format_bytes(*field(&mut config)),
+            Kind::Integer(field, _) => field(&mut config).to_string(),
+            Kind::Ratio(field, _) => field(&mut config).to_string(),
+        }
+    }
+
+    /// Describes the valid values.
+    pub fn limit(&self) -> String {
+        let durations = |range: &RangeInclusive<Duration>| {
+            format!("{} to {}", format_duration(*range.start()), format_duration(*range.end()))
+        };
+        match &self.kind {
+            Kind::Text(_) => "a text that is not empty".into(),
+            Kind::File(_) => "the name of a file in PEM".into(),
+            Kind::Secret(_) => {
+                format!("a secret of at least {SECRET_LENGTH_MIN} printable ASCII characters, without blanks")
+            }
+            Kind::Switch(_) => "`true` or `false`".into(),
+            Kind::Dialled(_) => "`host:port`".into(),
+            Kind::Count(_, range) => format!("a whole number from {} to {}", range.start(), range.end()),
+            Kind::Address(_) => "`host:port`; port 0 takes a free one".into(),
+            Kind::Addresses(_) => "a list of `host:port`".into(),
+            Kind::Origins(_) => "a list of origins like `https://example.com:8443`, or `*` for all".into(),
+            Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
+            Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
+            Kind::Bytes(_, range) => {
+                format!("a size from {} to {}", format_bytes(*range.start()), format_bytes(*range.end()))
+            }
+            Kind::Integer(_, range) => format!("a whole number from {} to {}", range.start(), range.end()),
+            Kind::Ratio(_, range) => format!("a number from {} to {}", range.start(), range.end()),
+        }
+    }
+
+    /// The placeholder for its value in help texts.
+    pub fn placeholder(&self) -> &'static str {
+        match &self.kind {
+            Kind::Text(_) if self.name == "data_dir" => "DIR",
+            Kind::Text(_) => "TEXT",
+            Kind::File(_) => "FILE",
+            Kind::Secret(_) => "SECRET",
+            Kind::Switch(_) => "BOOL",
+            Kind::Dialled(_) | Kind::Address(_) | Kind::Addresses(_) => "HOST:PORT",
+            Kind::Origins(_) => "ORIGIN",
+            Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
+            Kind::Bytes(..) => "SIZE",
+            Kind::Integer(..) | Kind::Count(..) | Kind::Ratio(..) => "NUMBER",
+        }
+    }
+
+    /// Whether its value is a number, size or duration. Then `-1` is an invalid value and not another flag.
+    pub fn is_quantity(&self) -> bool {
+        matches!(self.placeholder(), "DURATION" | "SIZE" | "NUMBER")
+    }
+
+    /// Whether its flag alone means `true`.
+    pub fn is_switch(&self) -> bool {
+        matches!(self.kind, Kind::Switch(_))
+    }
+
+    /// Whether its value must not be shown.
+    pub fn is_secret(&self) -> bool {
+        matches!(self.kind, Kind::Secret(_))
+    }
+
+    /// Whether it takes several values.
+    pub fn is_list(&self) -> bool {
+        matches!(self.kind, Kind::Addresses(_) | Kind::Origins(_))
+    }
+
+    /// Parses `values` and sets its field. The error describes the valid values.
+    pub(crate) fn set(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
+        if self.is_list() {
+            return self.set_list(config, values);
+        }
+        match values {
+            [text] => self.set_one(config, text.trim()).ok_or_else(|| format!("takes {}", self.limit())),
+            _ => Err(format!("takes one value: {}", self.limit())),
+        }
+    }
+
+    fn set_list(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
+        let items = values.iter().flat_map(|value| value.split(',')).map(str::trim);
+        match &self.kind {
+            Kind::Addresses(field) => *field(config) = items.map(member_address).collect::<Result<_, _>>()?,
+            Kind::Origins(field) => *field(config) = items.map(origin).collect::<Result<_, _>>()?,
+            _ => unreachable!("{} is no list", self.name),
+        }
+        Ok(())
+    }
+
+    fn set_one(&self, config: &mut Config, text: &str) -> Option<()> {
+        match &self.kind {
+            Kind::Text(field) | Kind::File(field) => *field(config) = (!text.is_empty()).then(|| text.to_owned())?,
+            Kind::Secret(field) => {
+                let is_secret = text.len() >= SECRET_LENGTH_MIN && text.bytes().all(|byte| byte.is_ascii_graphic());
+                *field(config) = Some(is_secret.then(|| Secret::new(text))?);
+            }
+            Kind::Switch(field) => *field(config) = text.parse().ok()?,
+            Kind::Dialled(field) => *field(config) = member_address(text).ok()?,
+            Kind::Count(field, range) => *field(config) = within(text.parse().ok()?, range)?,
+            Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,
+            Kind::Addresses(_) | Kind::Origins(_) => return None,
+            Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,
+            Kind::DurationOrOff(field, _) if text == "off" => *field(config) = None,
+            Kind::DurationOrOff(field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
+            Kind::Bytes(field, range) => *field(config) = within(parse_bytes(text)?, range)?,
+            Kind::Integer(field, range) => *field(config) = within(text.parse().ok()?, range)?,
+            Kind::Ratio(field, range) => *field(config) = within(text.parse().ok()?, range)?,
+        }
+        Some(())
+    }
+}
+
+fn within<T: PartialOrd>(value: T, range: &RangeInclusive<T>) -> Option<T> {
+    range.contains(&value).then_some(value)
+}
+
+fn member_address(text: &str) -> Result<String, String> {
+    match port(text) {
+        Some(1..) => Ok(text.to_owned()),
+        _ => Err(format!("{text:?} is not host:port, such as 10.0.0.5:3601")),
+    }
+}
+
+/// An origin as browsers write it: in lower case, without a slash at the end or the scheme's own port.
+fn origin(text: &str) -> Result<String, String> {
+    let lower = text.trim_end_matches('/').to_lowercase();
+    let is_host = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c));
+    match lower.split_once("://") {
+        None if lower == "*" => Ok(lower),
+        Some((scheme, host)) if !scheme.is_empty() && !host.is_empty() && is_host(host) => {
+            let own_port = if scheme == "https" { ":443" } else { ":80" };
+            Ok(lower.strip_suffix(own_port).unwrap_or(&lower).to_owned())
+        }
+        _ => Err(format!("{text:?} is not an origin like https://example.com:8443, without a path, nor *")),
+    }
+}
+
+/// The port of `host:port`; `None` if the text is no such address.
+fn port(address: &str) -> Option<u16> {
+    let (host, port) = address.rsplit_once(':')?;
+    let is_host = !host.is_empty() && !host.contains(['/', ' ']) && (host.starts_with('[') || !host.contains(':'));
+    if is_host { port.parse().ok() } else { None }
+}

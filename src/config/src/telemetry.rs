@@ -1,0 +1,69 @@
+//! Sets up logging to stderr, one line for each message.
+//!
+//! A filter in the syntax of `tracing-subscriber` selects what is logged, for example `info,cluster::raft=debug`. The
+//! history of each log entry is included only if the filter names it (`history=debug`).
+
+use std::io::IsTerminal;
+use tracing_subscriber::EnvFilter;
+
+/// The default filter: our own messages from `info` on, and warnings of libraries. Not those of openraft, which warns of
+/// each message that a peer does not answer; that is normal while nodes come and go.
+pub const FILTER_DEFAULT: &str = "warn,hourmark=info,cluster=info,openraft=error";
+
+/// The filter for several nodes in one terminal: it also leaves out elections, broken connections and repeated joins, which
+/// are normal while nodes come and go.
+pub const FILTER_QUIET: &str = "warn,openraft=error,cluster::transport=error,cluster::membership::enter=error";
+
+/// The filter is invalid.
+#[derive(Debug, thiserror::Error)]
+#[error("reading the log filter {filter:?}")]
+pub struct Error {
+    filter: String,
+    source: tracing_subscriber::filter::ParseError,
+}
+
+/// Logs the messages that pass `filter` to stderr from now on. Colours are used on a terminal only.
+///
+/// A second call has no effect: the first subscriber of a process stays.
+pub fn start(filter: &str) -> Result<(), Error> {
+    let wanted = if filter.contains(cluster::HISTORY) {
+        filter.to_owned()
+    } else {
+        format!("{filter},{}=off", cluster::HISTORY)
+    };
+    let env_filter =
+        EnvFilter::builder().parse(wanted).map_err(|source| Error { filter: filter.to_owned(), source })?;
+    let subscriber = tracing_subscriber::fmt()
+        .compact()
+        .with_env_filter(env_filter)
+        .with_ansi(std::io::stderr().is_terminal())
+        .with_writer(std::io::stderr)
+        // Otherwise, logging would panic when nobody reads stderr any more.
+        .log_internal_errors(false)
+        .finish();
+    // An error means that there is a subscriber already.
+    let _ = tracing::subscriber::set_global_default(subscriber);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_filter_is_readable_and_a_wrong_one_is_named() {
+        assert!(EnvFilter::builder().parse(FILTER_DEFAULT).is_ok());
+        let error = start("cluster=loudly").unwrap_err();
+        assert!(error.to_string().contains("cluster=loudly"));
+    }
+
+    #[test]
+    fn the_quiet_filter_names_modules_that_exist() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster/src");
+        let targets = FILTER_QUIET.split(',').filter_map(|directive| directive.strip_prefix("cluster::"));
+        for target in targets.map(|directive| directive.trim_end_matches("=error").replace("::", "/")) {
+            let files = [format!("{target}.rs"), format!("{target}/mod.rs")];
+            assert!(files.iter().any(|file| root.join(file).exists()), "{target}");
+        }
+    }
+}

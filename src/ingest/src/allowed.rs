@@ -1,0 +1,37 @@
+//! Holds the events of a request against the scope and the quotas of its key, and against the cluster's limit of apps.
+
+use super::request::Request;
+use hourmark_auth::{Allowance, Denied, KnownApps};
+use hourmark_model::format::Batch;
+use hourmark_readers::Rejections;
+
+/// Counts the request if it may be stored. It is refused as a whole, so that a retry with another key has the same events.
+pub async fn check(request: &Request, allowance: &Allowance, known: Option<&KnownApps>) -> Result<(), Denied> {
+    check_scope(request, allowance)?;
+    let events = request.partitions.iter().map(|part| u64::from(part.events)).sum();
+    allowance.count_events(events)?;
+    let Some(known) = known else { return Ok(()) };
+    let unknown = known.unknown(apps(request));
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    // Boxed, because it is large and few requests have new apps.
+    Box::pin(known.admit(unknown, allowance)).await.inspect_err(|_| allowance.refund_events(events))
+}
+
+/// Checks only that the key is for all of its apps.
+pub fn check_scope(request: &Request, allowance: &Allowance) -> Result<(), Denied> {
+    allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(app)))
+}
+
+/// Counts refused lines of apps outside the scope without their names: a key must not blame others in the metrics.
+pub fn unname_others(rejections: &mut Rejections, allowance: &Allowance) {
+    let Some(scope) = allowance.scope() else { return };
+    for ((app, reason), count) in std::mem::take(&mut rejections.tallies) {
+        *rejections.tallies.entry((if scope.has(&app) { app } else { String::new() }, reason)).or_default() += count;
+    }
+}
+
+fn apps(request: &Request) -> impl Iterator<Item = &str> {
+    request.partitions.iter().flat_map(|part| Batch::apps_of_own(&part.batch))
+}

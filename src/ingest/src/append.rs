@@ -1,0 +1,52 @@
+//! What ingestion needs of the log: the partition of each slot, and a durable append.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_auth::KnownApps;
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The replicated log.
+#[async_trait]
+pub trait Append: Send + Sync + 'static {
+    /// The partition of each slot, [`hourmark_model::domain::SLOTS`] of them.
+    fn slots(&self) -> Arc<[PartitionId]>;
+
+    /// Which hours the log's replicas no longer keep; `None` if they keep all.
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        None
+    }
+
+    /// The apps that the log has; `None` if it takes any number.
+    fn known_apps(&self) -> Option<&KnownApps> {
+        None
+    }
+
+    /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
+    /// ([`hourmark_model::domain::Verdicts`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
+    /// bytes until the deadline; an entry counts once however often it is appended.
+    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError>;
+}
+
+// The message of `ClockSkew` names this limit.
+const _: () = assert!(CLOCK_AHEAD_MAX_MS == 10 * 60 * 1000);
+
+/// Why an append failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AppendError {
+    /// The entry is larger than the log allows; trying again does not help.
+    #[error("append an entry larger than the log takes")]
+    TooLarge,
+    /// The disk of the partition's leader is full. This attempt stored nothing; trying again later is safe.
+    #[error("the disk of the partition's leader is full")]
+    DiskFull,
+    /// This node's clock is far ahead of that of the partition's leader. This attempt stored nothing; trying again later, or
+    /// at another node, is safe.
+    #[error("this node's clock is more than 10 minutes ahead of that of the partition's leader")]
+    ClockSkew,
+    /// No leader, no majority or no answer in time. Whether the entry counts is unknown; trying again is safe.
+    #[error("append to the partition's leader: {0}")]
+    Unavailable(String),
+}

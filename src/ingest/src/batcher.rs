@@ -1,0 +1,167 @@
+//! Joins the parts of many requests into one entry of the log. Each partition has its own task.
+//!
+//! ```text
+//!  requests ──parts──▶ channel ──▶ queue ── full, old enough, or the log is idle ──▶ entry (edge, sequence) ──▶ append
+//!  requests ◀─────────────────────────── verdict of each part ◀──────────────────────────────────────────────────┘
+//! ```
+//!
+//! - An idle node adds no latency, and a busy one writes large entries. While few entries are in flight, the next one is appended at
+//!   once. Otherwise parts are collected until an entry is answered, they fill an entry, or the oldest has waited for
+//!   [`queue::AGE_MAX`].
+//! - An entry is encoded once. However often it is appended, (edge, sequence) tells every replica whether it has seen it.
+//! - The sequences in flight span fewer than [`SEQUENCE_SPAN_MAX`]: a replica remembers that many.
+//! - Parts for a partition that does not answer must not use up the node's budget for all partitions. When the budget is nearly used up,
+//!   the newest of these parts are refused.
+
+mod queue;
+#[cfg(test)]
+mod tests;
+
+pub use queue::{Outcome, SEQUENCE_SPAN_MAX};
+
+use super::admission::{Admission, Permit};
+use super::append::{Append, AppendError};
+use cluster_base::PartitionId;
+use cluster_base::environment::Environment;
+use futures::future::Either;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use hourmark_metrics::IngestMetrics;
+use hourmark_model::domain::Verdicts;
+use hourmark_model::format::Part;
+use queue::{PARTS_WAITING_MAX, PendingEntry, Queue, QueuedPart, Waiter};
+use std::future::Future;
+use std::sync::Arc;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// Sends parts to one partition. Cheap to clone; the task ends with the last clone.
+#[derive(Clone)]
+pub struct Batcher {
+    parts: mpsc::Sender<QueuedPart>,
+}
+
+impl Batcher {
+    /// Starts the task for `partition`. `edge` identifies this process: no other process ever has the same. `admission`: the budget to
+    /// which the permits of the parts belong.
+    pub fn start(
+        environment: &Environment,
+        append: Arc<dyn Append>,
+        partition: PartitionId,
+        edge: u128,
+        admission: Admission,
+        metrics: IngestMetrics,
+    ) -> Batcher {
+        let (parts, arrivals) = mpsc::channel(PARTS_WAITING_MAX);
+        let appender = Appender { append, partition, metrics };
+        environment
+            .tasks
+            .spawn("ingest batcher", run(environment.clone(), appender, Queue::new(edge), admission, arrivals));
+        Batcher { parts }
+    }
+
+    /// Sends a part and waits for its outcome, until `deadline` at most. Dropping the future does not stop a part that was sent.
+    pub fn send(
+        &self,
+        part: Part,
+        deadline: Instant,
+        permit: Arc<Permit>,
+    ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
+        let (reply, outcome) = oneshot::channel();
+        let waiter = Waiter { deadline, reply, permit };
+        let outcome = match self.parts.try_send(QueuedPart { part, since: Instant::now(), waiter }) {
+            // Boxed, because it is rare, and every request holds the memory of this future.
+            Err(TrySendError::Full(part)) => {
+                let parts = self.parts.clone();
+                Either::Right(Box::pin(async move {
+                    // If the task has ended, the part is dropped and `outcome` says so.
+                    drop(parts.send(part).await);
+                    outcome.await
+                }))
+            }
+            Ok(()) | Err(TrySendError::Closed(_)) => Either::Left(outcome),
+        };
+        timeout_at(deadline, outcome).map(|answered| match answered {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(_)) => Err(AppendError::Unavailable("the node is stopping".to_owned())),
+            Err(_) => Err(too_late()),
+        })
+    }
+}
+
+fn too_late() -> AppendError {
+    AppendError::Unavailable("no answer before the deadline".to_owned())
+}
+
+/// Makes entries of parts and appends them, until the last [`Batcher`] is dropped and all entries are answered.
+async fn run(
+    environment: Environment,
+    appender: Appender,
+    mut queue: Queue,
+    admission: Admission,
+    mut arrivals: mpsc::Receiver<QueuedPart>,
+) {
+    let mut in_flight = FuturesUnordered::new();
+    let mut arrived = Vec::new();
+    let mut is_open = true;
+    while is_open || !queue.is_empty() || !in_flight.is_empty() {
+        queue.shed(Instant::now(), &admission);
+        if queue.is_due(Instant::now()) {
+            // Lets other tasks run first, so that requests that are being read right now can add their parts to this entry.
+            yield_now().await;
+            while queue.has_room()
+                && let Ok(part) = arrivals.try_recv()
+            {
+                queue.push(part);
+            }
+        }
+        while queue.is_due(Instant::now()) {
+            if let Some(entry) = queue.take_entry(Instant::now(), environment.clock.stamp_ms()) {
+                in_flight.push(appender.clone().append(entry));
+            }
+        }
+        let wake_at = queue.wake_at();
+        tokio::select! {
+            // Answers first: they allow further entries.
+            biased;
+            Some((sequence, verdicts)) = in_flight.next() => queue.answered(sequence, &verdicts),
+            count = arrivals.recv_many(&mut arrived, PARTS_WAITING_MAX), if is_open && queue.has_room() => {
+                is_open = count > 0;
+                arrived.drain(..).for_each(|part| queue.push(part));
+            }
+            () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+        }
+    }
+}
+
+/// Appends entries to one partition.
+#[derive(Clone)]
+struct Appender {
+    append: Arc<dyn Append>,
+    partition: PartitionId,
+    metrics: IngestMetrics,
+}
+
+impl Appender {
+    /// Appends an entry; returns its sequence and the verdicts on its parts.
+    async fn append(self, entry: PendingEntry) -> (u64, Result<Verdicts, AppendError>) {
+        let begin = Instant::now();
+        let verdicts = self.verdicts(&entry).await;
+        self.metrics.append_seconds.observe(begin.elapsed().as_secs_f64());
+        if verdicts == Err(AppendError::ClockSkew) {
+            self.metrics.clock_skew.inc();
+        }
+        (entry.sequence, verdicts)
+    }
+
+    async fn verdicts(&self, entry: &PendingEntry) -> Result<Verdicts, AppendError> {
+        let append = self.append.append(self.partition, entry.bytes.clone(), entry.deadline);
+        let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
+        match postcard::from_bytes::<Verdicts>(&answer) {
+            Ok(verdicts) if verdicts.parts.len() == entry.parts => Ok(verdicts),
+            _ => Err(AppendError::Unavailable("the answer does not fit the entry".to_owned())),
+        }
+    }
+}

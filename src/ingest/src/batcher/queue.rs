@@ -1,0 +1,215 @@
+//! One partition's queue of parts, and its entries in flight. It decides what to append and when; the task of [`super::Batcher`] does it.
+
+use crate::admission::{Admission, CHECK_INTERVAL, Permit};
+use crate::append::AppendError;
+use bytes::Bytes;
+use hourmark_model::domain::{Verdict, Verdicts};
+use hourmark_model::format::{ENTRY_BYTES_TARGET, Entry, EventsEntry, PARTS_MAX, Part};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// Entries of one partition in flight at a time. 8 keep a leader's pipeline full over a round trip of several fsyncs.
+pub const IN_FLIGHT_MAX: usize = 8;
+/// While fewer entries than this are in flight, the next one follows at once. The leader joins small entries that wait for the same
+/// round, so they need not gather here as well.
+pub const AT_ONCE_MAX: usize = 4;
+/// How long a part waits for others at most: about as long as a few fsyncs.
+pub const AGE_MAX: Duration = Duration::from_millis(20);
+/// The sequences of entries in flight span fewer than this. Replicas remember at least as many, to recognise retries: `src/node` asserts
+/// it.
+pub const SEQUENCE_SPAN_MAX: u64 = 1024;
+/// Parts in the queue. Further ones wait in the channel, or for a place in it, until their deadlines.
+pub const PARTS_WAITING_MAX: usize = 1024;
+/// The log counts as silent if it has answered no entry for this long: well above a slow fsync.
+const SILENCE_MIN: Duration = Duration::from_millis(250);
+/// Bytes of a part in the header of its entry, besides its producer's name.
+const PART_HEADER_BYTES: usize = 32;
+
+const _: () = assert!(AT_ONCE_MAX < IN_FLIGHT_MAX && IN_FLIGHT_MAX as u64 <= SEQUENCE_SPAN_MAX);
+
+/// The outcome of a part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outcome {
+    /// Whether its events count.
+    pub verdict: Verdict,
+    /// The offset that an answer must have reached to include them.
+    pub offset: u64,
+}
+
+/// A part that waits for its entry.
+pub struct QueuedPart {
+    pub part: Part,
+    pub since: Instant,
+    pub waiter: Waiter,
+}
+
+/// The request that waits for the outcome of a part.
+pub struct Waiter {
+    pub deadline: Instant,
+    pub reply: oneshot::Sender<Result<Outcome, AppendError>>,
+    /// Held until the part is answered or refused, even if its client has disconnected.
+    pub permit: Arc<Permit>,
+}
+
+impl Waiter {
+    fn tell(self, outcome: Result<Outcome, AppendError>) {
+        // Fails only if the request has stopped waiting.
+        let _ = self.reply.send(outcome);
+    }
+}
+
+impl QueuedPart {
+    fn bytes(&self) -> usize {
+        let producer = self.part.identity.as_ref().map_or(0, |identity| identity.producer.as_str().len());
+        self.part.batch.len() + producer + PART_HEADER_BYTES
+    }
+
+    fn is_wanted(&self, now: Instant) -> bool {
+        now < self.waiter.deadline && !self.waiter.reply.is_closed()
+    }
+}
+
+/// An entry to append.
+pub struct PendingEntry {
+    pub sequence: u64,
+    pub bytes: Bytes,
+    /// How many parts it has.
+    pub parts: usize,
+    /// The latest deadline of its waiters.
+    pub deadline: Instant,
+}
+
+pub struct Queue {
+    edge: u128,
+    parts: VecDeque<QueuedPart>,
+    /// The size of all `parts`.
+    bytes: usize,
+    next_sequence: u64,
+    /// The waiters of each entry by its sequence, in the order of its parts. Those refused early are removed from the end, so that the
+    /// others still match their parts.
+    in_flight: BTreeMap<u64, Vec<Waiter>>,
+    /// When [`Queue::shed`] checks the budget next. An answer of the log puts it off. `None` while no entry is in flight.
+    check_at: Option<Instant>,
+}
+
+impl Queue {
+    pub fn new(edge: u128) -> Queue {
+        let (parts, in_flight) = Default::default();
+        Queue { edge, parts, bytes: 0, next_sequence: 0, in_flight, check_at: None }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Whether further parts may be pushed.
+    pub fn has_room(&self) -> bool {
+        self.parts.len() < PARTS_WAITING_MAX
+    }
+
+    pub fn push(&mut self, part: QueuedPart) {
+        self.bytes += part.bytes();
+        self.parts.push_back(part);
+    }
+
+    /// Whether the next entry is to be made now.
+    pub fn is_due(&self, now: Instant) -> bool {
+        let is_due_early = self.in_flight.len() < AT_ONCE_MAX || self.bytes >= ENTRY_BYTES_TARGET;
+        self.due_at().is_some_and(|due_at| is_due_early || due_at <= now)
+    }
+
+    /// When the task has to look at the queue again, even if no part arrives and no entry is answered.
+    pub fn wake_at(&self) -> Option<Instant> {
+        self.due_at().or(self.check_at)
+    }
+
+    /// When the oldest part has waited for [`AGE_MAX`]; `None` if there is no part, or if too many entries are in flight.
+    fn due_at(&self) -> Option<Instant> {
+        let span = self.in_flight.first_key_value().map_or(0, |(oldest, _)| self.next_sequence - oldest);
+        let may_follow = self.in_flight.len() < IN_FLIGHT_MAX && span < SEQUENCE_SPAN_MAX;
+        self.parts.front().filter(|_| may_follow).map(|oldest| oldest.since + AGE_MAX)
+    }
+
+    /// Makes an entry of the oldest parts; the queue must be due. Drops parts whose requests no longer wait. `None` if no others are left.
+    pub fn take_entry(&mut self, now: Instant, stamp_ms: u64) -> Option<PendingEntry> {
+        let (mut parts, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while bytes < ENTRY_BYTES_TARGET
+            && parts.len() < PARTS_MAX
+            && let Some(next) = self.parts.pop_front()
+        {
+            self.bytes -= next.bytes();
+            if next.is_wanted(now) {
+                bytes += next.bytes();
+                parts.push(next.part);
+                waiters.push(next.waiter);
+            }
+        }
+        let deadline = waiters.iter().map(|waiter| waiter.deadline).max()?;
+        let sequence = self.next_sequence;
+        let oldest = self.in_flight.first_key_value().map_or(sequence, |(oldest, _)| *oldest);
+        assert!(
+            self.in_flight.len() < IN_FLIGHT_MAX && sequence - oldest < SEQUENCE_SPAN_MAX,
+            "entry {sequence} would follow {} entries in flight, the oldest of which is {oldest}",
+            self.in_flight.len()
+        );
+        self.next_sequence += 1;
+        self.in_flight.insert(sequence, waiters);
+        self.check_at.get_or_insert(now + SILENCE_MIN);
+        let entry = EventsEntry { edge: self.edge, edge_sequence: sequence, stamp_ms, parts };
+        Some(PendingEntry { sequence, parts: entry.parts.len(), bytes: Entry::Events(entry).encode(), deadline })
+    }
+
+    /// Sends the requests that wait for an entry their outcomes.
+    pub fn answered(&mut self, sequence: u64, verdicts: &Result<Verdicts, AppendError>) {
+        let waiters = self.in_flight.remove(&sequence).expect("an entry is answered once");
+        for (part, waiter) in waiters.into_iter().enumerate() {
+            waiter.tell(verdicts.as_ref().map(|verdicts| outcome(verdicts, part)).map_err(Clone::clone));
+        }
+        if self.in_flight.is_empty() {
+            self.check_at = None;
+        } else if !matches!(verdicts, Err(AppendError::Unavailable(_))) {
+            self.check_at = Some(Instant::now() + SILENCE_MIN);
+        }
+    }
+
+    /// Refuses the newest parts if the log is silent and the budget nearly used up.
+    pub fn shed(&mut self, now: Instant, admission: &Admission) {
+        if self.check_at.is_none_or(|check_at| now < check_at) {
+            return;
+        }
+        self.check_at = Some(now + CHECK_INTERVAL);
+        // Dropping the parts that no request waits for may free enough.
+        self.parts.retain(|part| part.is_wanted(now));
+        self.bytes = self.parts.iter().map(QueuedPart::bytes).sum();
+        // Then the newest parts in the queue are refused.
+        let (mut bytes, mut requests) = admission.excess(now);
+        let mut refused = Vec::new();
+        while (bytes, requests) != (0, 0)
+            && let Some(newest) = self.parts.pop_back()
+        {
+            self.bytes -= newest.bytes();
+            bytes = bytes.saturating_sub(newest.waiter.permit.bytes());
+            requests = requests.saturating_sub(1);
+            refused.push(newest.waiter);
+        }
+        // If there are not enough, so are requests whose parts are in flight: an entry may hold the parts of many small ones.
+        refused.extend((0..requests).map_while(|_| self.in_flight.values_mut().rev().find_map(Vec::pop)));
+        if !refused.is_empty() {
+            admission.mark_shed(now);
+        }
+        let reason = "it does not answer, and as much as may wait on this node does";
+        refused.into_iter().for_each(|waiter| waiter.tell(Err(AppendError::Unavailable(reason.to_owned()))));
+    }
+}
+
+fn outcome(verdicts: &Verdicts, part: usize) -> Outcome {
+    let verdict = verdicts.parts[part];
+    let offset = match verdict {
+        Verdict::Duplicate { offset, .. } => offset,
+        Verdict::Accepted | Verdict::Reused | Verdict::Expired | Verdict::TableFull => verdicts.offset,
+    };
+    Outcome { verdict, offset }
+}

@@ -1,0 +1,418 @@
+//! Turns the body of a request into a receipt: reads its events, sends each partition its part, and adds up the outcomes.
+//!
+//! **What a receipt promises.** Every event in `accepted` is fsynced on a majority of its partition's replicas and counts
+//! once, every one in `duplicate` was counted before. Without a receipt the outcome is unknown: some, all or none of the
+//! events may count. A request with an identity may then be sent again, to any node, and counts once.
+//!
+//! **Requests with an identity.** Each producer has a home partition, which decides whether a sequence is new, a duplicate, reused for
+//! another body, or expired. It gets its part first, even if that has no events. The other partitions get theirs only if the home
+//! partition has not refused, but also if it has answered "duplicate": so a retry completes what an interrupted attempt has left out.
+//!
+//! Which event times are accepted depends on the clock. So the home partition remembers the time limits of the first attempt, and a
+//! retry is read with those: it refuses the same lines, and accepts the same events. Retention is checked anew. The stored
+//! limits also refuse expired events that are older than the first attempt's oldest accepted one.
+
+mod translate;
+
+pub use translate::{Declared, Sent, Translation};
+
+use super::admission::{Admission, Overloaded, Permit};
+use super::append::{Append, AppendError};
+use super::batcher::{Batcher, Outcome};
+use super::body::{Body, DecompressError};
+use super::buffers::{BufferPool, BuilderPool};
+use super::request::{BatchTooLarge, PartitionEvents, Request};
+use super::{allowed, body};
+use cluster_base::environment::{Environment, lock};
+use cluster_base::{Offset, PartitionId};
+use futures::future::{TryFutureExt, try_join_all};
+use hourmark_auth::Denied;
+use hourmark_metrics::IngestMetrics;
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Identity, ProducerId, Sequence, TimeLimits, Verdict};
+use hourmark_model::format::{Part, Token};
+use hourmark_readers::{Encoding, Expired, Reason, Rejections};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
+const INLINE_BYTES_MAX: usize = 32 * 1024;
+
+/// The limits of ingestion.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Bytes of a request's body, before and after decompression. 16 MiB are some 190,000 events: larger requests gain
+    /// nothing, and lose more when they fail.
+    pub body_bytes_max: usize,
+    /// Bytes of the bodies of all requests in progress, after decompression. 256 MiB arrive in a quarter of a second at 1 GB/s.
+    pub in_flight_bytes_max: u64,
+    /// Requests in progress at a time.
+    pub in_flight_requests_max: u64,
+    /// How long a request's events may take to become durable, once its body is received: longer than an election, shorter than the
+    /// timeouts of most clients.
+    pub deadline: Duration,
+    /// How far ahead of this node's clock an event may be; `None` is no limit.
+    pub future_max: Option<Duration>,
+    /// How old an event may be by this node's clock; `None` is no limit.
+    pub age_max: Option<Duration>,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            body_bytes_max: 16 << 20,
+            in_flight_bytes_max: 256 << 20,
+            in_flight_requests_max: 2048,
+            deadline: Duration::from_secs(10),
+            future_max: Some(Duration::from_millis(CLOCK_AHEAD_MAX_MS)),
+            age_max: None,
+        }
+    }
+}
+
+/// The outcome of a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Receipt {
+    /// Events that count from now on.
+    pub accepted: u64,
+    /// Events that were counted before.
+    pub duplicate: u64,
+    /// Lines that were refused.
+    pub rejections: Rejections,
+    /// The offsets that a query must have reached to include these events.
+    pub token: Token,
+}
+
+/// Why a request was not accepted.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The body could not be decompressed within its limit.
+    #[error(transparent)]
+    Decompress(#[from] DecompressError),
+    /// The node's budget is used up; nothing was stored.
+    #[error(transparent)]
+    Overloaded(#[from] Overloaded),
+    /// Its key or the limit of apps does not allow it; this attempt stored nothing.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// The events for one partition exceed the limit of a batch; nothing was stored.
+    #[error(transparent)]
+    BatchTooLarge(#[from] BatchTooLarge),
+    /// No reader takes the body; nothing was stored.
+    #[error("the body is not read: {0}")]
+    Unread(String),
+    /// The body is of a kind that nodes do not read, or not of the kind that it is declared to be; nothing was stored.
+    #[error("the body is not read: {0}")]
+    Unsupported(String),
+    /// The sequence was used for another body; nothing of this one was stored.
+    #[error("this producer used the sequence before, with another body")]
+    SequenceReused,
+    /// The sequence is older than all that are remembered. An earlier attempt may have counted; this one did not.
+    #[error("this producer's sequence is older than what is remembered of it")]
+    SequenceExpired,
+    /// The home partition has accepted the sequence, but another partition knows it with another body, or remembers only newer ones.
+    /// Some of the events may count.
+    #[error("one of the partitions knows this producer's sequence with another body, or only newer ones")]
+    PartlyRefused,
+    /// A partition remembers as many producers as it can. Events of other partitions may count; trying again is safe.
+    #[error("too many producers were active lately")]
+    TooManyProducers,
+    /// Not all events are known to be durable: the outcome is unknown.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+}
+
+/// Accepts events. Cheap to clone.
+#[derive(Clone)]
+pub struct Intake {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    environment: Environment,
+    append: Arc<dyn Append>,
+    settings: Settings,
+    metrics: IngestMetrics,
+    admission: Admission,
+    buffers: BufferPool,
+    builders: BuilderPool,
+    /// Identifies this process in the entries that it appends.
+    edge: u128,
+    batchers: Mutex<BTreeMap<PartitionId, Batcher>>,
+}
+
+impl Intake {
+    /// Accepts events from now on. The batcher of a partition is started with its first events.
+    pub fn new(
+        environment: &Environment,
+        append: Arc<dyn Append>,
+        settings: Settings,
+        metrics: IngestMetrics,
+    ) -> Intake {
+        let level = metrics.in_flight_bytes.clone();
+        let admission = Admission::new(settings.in_flight_bytes_max, settings.in_flight_requests_max, level);
+        let edge = environment.entropy.next_u128();
+        let environment = environment.clone();
+        let (batchers, buffers, builders) = Default::default();
+        let shared = Shared { environment, append, settings, metrics, admission, buffers, builders, edge, batchers };
+        Intake { shared: Arc::new(shared) }
+    }
+
+    /// Admits a request before its body is received. The permit has to grow before the body's bytes are held in memory.
+    pub fn admit(&self) -> Result<Permit, Overloaded> {
+        self.shared.admission.admit()
+    }
+
+    /// The limits in force.
+    pub fn settings(&self) -> &Settings {
+        &self.shared.settings
+    }
+
+    /// Buffers for bodies.
+    pub fn buffers(&self) -> &BufferPool {
+        &self.shared.buffers
+    }
+
+    pub fn metrics(&self) -> &IngestMetrics {
+        &self.shared.metrics
+    }
+
+    /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the body.
+    pub async fn accept(
+        &self,
+        body: Body,
+        producer: Option<(ProducerId, Sequence)>,
+        permit: Permit,
+    ) -> Result<Receipt, Error> {
+        let deadline = Instant::now() + self.shared.settings.deadline;
+        let limits = self.time_limits();
+        let (body, permit) = self.decompress(body, permit).await?;
+        let delivery = Delivery { intake: self, deadline, permit: Arc::new(permit) };
+        let mut receipt = match producer {
+            None => {
+                let is_strict = body.is_strict;
+                let (mut request, _) = self.read(body, limits, self.shared.append.slots()).await?;
+                if is_strict {
+                    delivery.refuse_unless_whole(&mut request)?;
+                }
+                delivery.check(&request).await?;
+                delivery.deliver(request, None, Receipt::default()).await?
+            }
+            // Boxed, because it is large and many requests have no identity.
+            Some(producer) => Box::pin(delivery.deliver_identified(body, limits, producer)).await?,
+        };
+        let metrics = &self.shared.metrics;
+        metrics.accepted.inc_by(receipt.accepted);
+        metrics.duplicate.inc_by(receipt.duplicate);
+        allowed::unname_others(&mut receipt.rejections, delivery.permit.allowance());
+        self.count(&receipt.rejections);
+        Ok(receipt)
+    }
+
+    fn count(&self, rejections: &Rejections) {
+        let metrics = &self.shared.metrics;
+        metrics.rejected.inc_by(rejections.count);
+        rejections.tallies.iter().for_each(|((app, reason), count)| metrics.rejections.add(app, reason.code(), *count));
+    }
+
+    /// Decompresses a body, off the async threads if it is compressed.
+    async fn decompress(&self, body: Body, permit: Permit) -> Result<(Body, Permit), Error> {
+        if body.encoding == Encoding::Identity {
+            return self.shared.decompress(body, permit);
+        }
+        let shared = self.shared.clone();
+        Box::pin(self.shared.environment.tasks.in_turn(move || shared.decompress(body, permit))).await
+    }
+
+    /// Reads and hashes a decompressed body, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
+    async fn read(
+        &self,
+        body: Body,
+        limits: TimeLimits,
+        slots: Arc<[PartitionId]>,
+    ) -> Result<(Request, u64), BatchTooLarge> {
+        if body.bytes.len() <= INLINE_BYTES_MAX {
+            return self.shared.read(&body, limits, &slots);
+        }
+        let shared = self.shared.clone();
+        Box::pin(self.shared.environment.tasks.in_turn(move || shared.read(&body, limits, &slots))).await
+    }
+
+    /// The time since 1970 that event times are judged by.
+    pub fn now(&self) -> Duration {
+        self.shared.environment.clock.since_epoch()
+    }
+
+    /// The event times that are accepted now.
+    fn time_limits(&self) -> TimeLimits {
+        let now = self.now();
+        let ms = |time: Duration| EventTime(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        let Settings { future_max, age_max, .. } = self.shared.settings;
+        TimeLimits {
+            earliest: age_max.map_or(TimeLimits::NONE.earliest, |age| ms(now.saturating_sub(age))),
+            latest: future_max.map_or(TimeLimits::NONE.latest, |ahead| ms(now.saturating_add(ahead))),
+        }
+    }
+
+    fn batcher(&self, partition: PartitionId) -> Batcher {
+        let shared = &self.shared;
+        let mut batchers = lock(&shared.batchers);
+        let start = || {
+            let (append, metrics) = (shared.append.clone(), shared.metrics.clone());
+            Batcher::start(&shared.environment, append, partition, shared.edge, shared.admission.clone(), metrics)
+        };
+        batchers.entry(partition).or_insert_with(start).clone()
+    }
+}
+
+impl Shared {
+    fn decompress(&self, body: Body, mut permit: Permit) -> Result<(Body, Permit), Error> {
+        let Body { format, encoding, bytes, is_strict } = body;
+        let bytes = body::decompress(bytes, encoding, self.settings.body_bytes_max, &mut permit)?;
+        self.metrics.bytes.inc_by(bytes.len() as u64);
+        Ok((Body { format, encoding: Encoding::Identity, bytes, is_strict }, permit))
+    }
+
+    fn read(&self, body: &Body, limits: TimeLimits, slots: &[PartitionId]) -> Result<(Request, u64), BatchTooLarge> {
+        assert_eq!(body.encoding, Encoding::Identity, "only a decompressed body can be read");
+        let mut hasher = Xxh3Default::new();
+        let on_block = &mut |block: &[u8]| hasher.update(block);
+        let expiry = self.append.expiry();
+        let expired = Expired::by(expiry.as_deref());
+        let request = self
+            .builders
+            .with(|builder| Request::read_with(builder, &body.bytes, body.format, limits, expired, slots, on_block))?;
+        hasher.update(body.format.hash_suffix());
+        Ok((request, hasher.digest()))
+    }
+}
+
+/// Sends the parts of one request to their partitions.
+struct Delivery<'a> {
+    intake: &'a Intake,
+    deadline: Instant,
+    permit: Arc<Permit>,
+}
+
+impl Delivery<'_> {
+    async fn check(&self, request: &Request) -> Result<(), Denied> {
+        allowed::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+    }
+
+    /// For a strict request. The scope comes first, so that mending its lines is not asked of a key that may not send them.
+    fn refuse_unless_whole(&self, request: &mut Request) -> Result<bool, Denied> {
+        allowed::check_scope(request, self.permit.allowance())?;
+        Ok(request.refuse_unless_whole())
+    }
+
+    async fn deliver_identified(
+        &self,
+        body: Body,
+        limits: TimeLimits,
+        producer: (ProducerId, Sequence),
+    ) -> Result<Receipt, Error> {
+        let (request, identity, receipt) = self.send_to_home(body, limits, producer).await?;
+        self.deliver(request, Some(identity), receipt).await
+    }
+
+    /// Reads a request and sends the home partition its part. Returns the parts for the other partitions, the identity that they are
+    /// sent with, and the receipt so far.
+    async fn send_to_home(
+        &self,
+        body: Body,
+        limits: TimeLimits,
+        (producer, sequence): (ProducerId, Sequence),
+    ) -> Result<(Request, Identity, Receipt), Error> {
+        let slots = self.intake.shared.append.slots();
+        let home = slots[usize::from(producer.slot())];
+        let expiry = self.intake.shared.append.expiry();
+        let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
+        let mut identity = Identity { producer, sequence, body_hash, limits };
+        if body.is_strict && self.refuse_unless_whole(&mut request)? {
+            // No partition hears of it, so the sequence is free for the mended body.
+            return Ok((request, identity, Receipt::default()));
+        }
+        self.check(&request).await?;
+        if let Some(expiry) = expiry.as_ref().filter(|_| request.rejections.count > 0) {
+            let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
+            identity.limits.earliest = limits.earliest.max(kept_from);
+        }
+        let part = request.take(home);
+        let mut events = part.events;
+        let outcome = self.send(part, Some(identity.clone())).await?;
+        if let Verdict::Duplicate { limits: first, .. } = outcome.verdict
+            && first != identity.limits
+        {
+            // A retry must consist of the same events as the first attempt, in all partitions.
+            // Lines that are still expired are left to the retention, so that they get its code again.
+            let is_longer_now = identity.limits.earliest < first.earliest;
+            let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
+            (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots.clone()).await?;
+            allowed::check_scope(&request, self.permit.allowance())?;
+            identity.limits = first;
+            events = request.take(home).events;
+        }
+        if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
+            // Under a longer retention a retry has events for partitions that get none now. They must know the sequence by then, or they
+            // would count lines that the client was told to send anew.
+            request.include(slots.iter().copied().filter(|partition| *partition != home).collect());
+        }
+        let mut receipt = Receipt::default();
+        receipt.add(home, events, outcome)?;
+        Ok((request, identity, receipt))
+    }
+
+    /// Sends each partition its part, and adds the outcomes to `receipt`.
+    async fn deliver(
+        &self,
+        request: Request,
+        identity: Option<Identity>,
+        mut receipt: Receipt,
+    ) -> Result<Receipt, Error> {
+        receipt.rejections = request.rejections;
+        let parts = request.partitions.into_iter().map(|part| {
+            let (partition, events) = (part.partition, part.events);
+            self.send(part, identity.clone()).map_ok(move |outcome| (partition, events, outcome))
+        });
+        for (partition, events, outcome) in try_join_all(parts).await? {
+            receipt.add(partition, events, outcome).map_err(|error| match error {
+                // The home partition has accepted the sequence already.
+                Error::SequenceExpired | Error::SequenceReused if identity.is_some() => Error::PartlyRefused,
+                error => error,
+            })?;
+        }
+        Ok(receipt)
+    }
+
+    fn send(
+        &self,
+        part: PartitionEvents,
+        identity: Option<Identity>,
+    ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
+        let PartitionEvents { partition, events, batch } = part;
+        let part = Part { identity, events, batch };
+        self.intake.batcher(partition).send(part, self.deadline, self.permit.clone())
+    }
+}
+
+impl Receipt {
+    /// Adds the outcome of a part with this many events.
+    fn add(&mut self, partition: PartitionId, events: u32, outcome: Outcome) -> Result<(), Error> {
+        match outcome.verdict {
+            Verdict::Accepted => self.accepted += u64::from(events),
+            Verdict::Duplicate { .. } => self.duplicate += u64::from(events),
+            Verdict::Reused => return Err(Error::SequenceReused),
+            Verdict::Expired => return Err(Error::SequenceExpired),
+            Verdict::TableFull => return Err(Error::TooManyProducers),
+        }
+        if events > 0 {
+            self.token.add(partition, Offset(outcome.offset));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

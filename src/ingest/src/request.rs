@@ -1,0 +1,368 @@
+//! Reads the body of a request into one batch for each partition, and the list of refused lines.
+
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_model::domain::{EventTime, TimeLimits, slot_of};
+use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+use hourmark_readers::ndjson::check_time;
+use hourmark_readers::text::TextReader;
+use hourmark_readers::{Expired, Format, Reason, Rejections};
+use std::collections::BTreeSet;
+
+/// The events of one request that go to one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionEvents {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The number of events.
+    pub events: u32,
+    /// The events as a [batch](hourmark_model::format::Batch); empty if there are none.
+    pub batch: Bytes,
+}
+
+/// The events and the refused lines of one request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Request {
+    /// Ascending by partition. Reading leaves out partitions that get no events.
+    pub partitions: Vec<PartitionEvents>,
+    /// The lines that were refused.
+    pub rejections: Rejections,
+}
+
+impl Request {
+    /// The time of its oldest event.
+    pub fn oldest(&self) -> Option<EventTime> {
+        self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
+    }
+
+    /// Removes all events if a line was refused. Returns whether one was.
+    pub fn refuse_unless_whole(&mut self) -> bool {
+        if self.rejections.count > 0 {
+            self.partitions.clear();
+        }
+        self.rejections.count > 0
+    }
+
+    /// Gives each of these partitions a part, without events if it has none.
+    pub fn include(&mut self, partitions: BTreeSet<PartitionId>) {
+        let included: Vec<_> = partitions.into_iter().map(|partition| self.take(partition)).collect();
+        self.partitions.extend(included);
+        self.partitions.sort_unstable_by_key(|part| part.partition);
+    }
+
+    /// Removes and returns the events of one partition; there may be none.
+    pub fn take(&mut self, partition: PartitionId) -> PartitionEvents {
+        match self.partitions.iter().position(|part| part.partition == partition) {
+            Some(place) => self.partitions.remove(place),
+            None => PartitionEvents { partition, events: 0, batch: Bytes::new() },
+        }
+    }
+}
+
+/// A request has more events for one partition than a batch may hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the events for one partition take {bytes} bytes, more than {BATCH_BYTES_MAX}")]
+pub struct BatchTooLarge {
+    /// The size of their batch.
+    pub bytes: usize,
+}
+
+impl Request {
+    /// Reads a decompressed body. `slots`: the partition of each slot.
+    ///
+    /// A batch needs about a tenth of a line's bytes for an event, but stores each app id as it is. So a body of long app ids that all
+    /// differ can exceed the limit of a batch if one partition gets all of them.
+    pub fn read(
+        body: &[u8],
+        format: Format,
+        limits: TimeLimits,
+        slots: &[PartitionId],
+    ) -> Result<Request, BatchTooLarge> {
+        Request::read_with(&mut BatchBuilder::default(), body, format, limits, Expired::default(), slots, &mut |_| {})
+    }
+
+    /// [`Request::read`] with the memory of `builder`, which is cleared first and empty on return.
+    ///
+    /// `on_block` is called with the whole body in order, in blocks, each just before it is read. Hashing the blocks there reads a large
+    /// body from memory once instead of twice.
+    pub fn read_with(
+        builder: &mut BatchBuilder,
+        body: &[u8],
+        format: Format,
+        limits: TimeLimits,
+        expired: Expired<'_>,
+        slots: &[PartitionId],
+        on_block: &mut dyn FnMut(&[u8]),
+    ) -> Result<Request, BatchTooLarge> {
+        builder.clear();
+        let partition_of = |app_id: &str| slots[usize::from(slot_of(app_id))].0;
+        let (batches, rejections) = match format {
+            Format::Lines => {
+                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_lines(body);
+                (builder.finish_by(partition_of), rejections)
+            }
+            Format::Json => {
+                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_json(body);
+                (builder.finish_by(partition_of), rejections)
+            }
+            Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
+            Format::Batch => {
+                on_block(body);
+                read_batch(body, limits, expired, partition_of)
+            }
+        };
+        if let Some((_, _, batch)) = batches.iter().find(|(_, _, batch)| batch.len() > BATCH_BYTES_MAX) {
+            return Err(BatchTooLarge { bytes: batch.len() });
+        }
+        let of = |(partition, events, batch)| PartitionEvents { partition: PartitionId(partition), events, batch };
+        Ok(Request { partitions: batches.into_iter().map(of).collect(), rejections })
+    }
+}
+
+/// Partition, number of events, batch.
+type Batches = Vec<(u16, u32, Bytes)>;
+
+/// The result for a body that is refused as a whole.
+fn refused(reason: Reason) -> (Batches, Rejections) {
+    let mut rejections = Rejections::default();
+    rejections.add(1, reason, "");
+    (Vec::new(), rejections)
+}
+
+/// Checks a batch that a client has made. A refused event is listed by its position in the batch, from 1.
+fn read_batch(
+    body: &[u8],
+    limits: TimeLimits,
+    expired: Expired<'_>,
+    partition_of: impl Fn(&str) -> u16,
+) -> (Batches, Rejections) {
+    if body.is_empty() {
+        return (Vec::new(), Rejections::default());
+    }
+    let Ok(batch) = Batch::decode(body) else { return refused(Reason::InvalidBatch) };
+    if batch.times().all(|time| check_time(&limits, time.0).is_ok() && !expired.may_contain(time)) {
+        return (batch.split_by(partition_of, |_, _| true), Rejections::default());
+    }
+    let refusal = |app: &str, time: EventTime| {
+        check_time(&limits, time.0).err().or(expired.contains(app.as_bytes(), time).then_some(Reason::Expired))
+    };
+    let (mut rejections, mut number) = (Rejections::default(), 0);
+    batch.for_each_app(|app, events| {
+        for (time, _) in events {
+            number += 1;
+            if let Some(reason) = refusal(app, *time) {
+                rejections.add(number, reason, app);
+            }
+        }
+    });
+    (batch.split_by(partition_of, |app, time| refusal(app, time).is_none()), rejections)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::{EventTime, ResponseTime, SLOTS};
+    use hourmark_readers::REJECTIONS_LISTED_MAX;
+
+    impl Request {
+        fn events(&self) -> u64 {
+            self.partitions.iter().map(|part| u64::from(part.events)).sum()
+        }
+    }
+
+    fn line(app_id: &str, time: u64, response_time: u64) -> String {
+        let time = EventTime(time);
+        format!(r#"{{"app_id":"{app_id}","timestamp":"{time}","response_time_ms":{response_time}}}"#)
+    }
+
+    fn slots(partitions: u16) -> Vec<PartitionId> {
+        (0..SLOTS).map(|slot| PartitionId(slot % partitions)).collect()
+    }
+
+    fn read(body: &str, format: Format, partitions: u16) -> Result<Request, BatchTooLarge> {
+        Request::read(body.as_bytes(), format, TimeLimits::NONE, &slots(partitions))
+    }
+
+    fn events(batch: &[u8]) -> Vec<(String, u64, u64)> {
+        let mut all = Vec::new();
+        Batch::decode(batch).unwrap().for_each_app(|app_id, events| {
+            all.extend(events.iter().map(|(time, value)| (app_id.to_owned(), time.0, value.0)));
+        });
+        all
+    }
+
+    #[test]
+    fn a_batch_is_read_as_its_lines_are() {
+        let lines: Vec<_> = (0..300).map(|i| (format!("app-{}", i % 17), 1000 + i, i * i)).collect();
+        let text: Vec<String> = lines.iter().map(|(app, time, value)| line(app, *time, *value)).collect();
+        let mut batch = BatchBuilder::default();
+        for (app, time, value) in &lines {
+            batch.add(app, EventTime(*time), ResponseTime(value * 1_000_000));
+        }
+        let batch = batch.finish();
+        let limits = TimeLimits { latest: EventTime(1200), ..TimeLimits::NONE };
+        for (limits, refused) in [(TimeLimits::NONE, 0), (limits, 99)] {
+            let of = |body: &[u8], format| Request::read(body, format, limits, &slots(4)).unwrap();
+            let (from_text, from_batch) = (of(text.join("\n").as_bytes(), Format::Lines), of(&batch, Format::Batch));
+            assert_eq!(from_batch.partitions, from_text.partitions);
+            assert_eq!((from_batch.rejections.count, from_text.rejections.count), (refused, refused));
+        }
+        let request = Request::read(&batch, Format::Batch, limits, &slots(4)).unwrap();
+        let (number, reason) = request.rejections.listed[0];
+        let mut times = Batch::decode(&batch).unwrap().times().map(|time| time.0).collect::<Vec<_>>().into_iter();
+        assert_eq!(times.position(|time| time > 1200).unwrap() as u64 + 1, number);
+        assert_eq!(reason, Reason::TimestampInFuture);
+    }
+
+    #[test]
+    fn what_is_no_batch_counts_nothing() {
+        let mut builder = BatchBuilder::default();
+        builder.add("a", EventTime(1), ResponseTime(1));
+        let good = builder.finish();
+        let empty = Request::read(&[], Format::Batch, TimeLimits::NONE, &slots(4)).unwrap();
+        assert_eq!(empty, Request::default());
+        for damaged in [&good[..good.len() - 1], &b"{}"[..], &[1]] {
+            let request = Request::read(damaged, Format::Batch, TimeLimits::NONE, &slots(4)).unwrap();
+            assert!(request.partitions.is_empty());
+            assert_eq!(request.rejections.listed, [(1, Reason::InvalidBatch)]);
+        }
+        let large = vec![1; BATCH_BYTES_MAX + 1];
+        assert!(Request::read(&large, Format::Batch, TimeLimits::NONE, &slots(4)).is_err());
+    }
+
+    #[test]
+    fn each_event_goes_to_the_partition_of_its_app() {
+        let lines: Vec<String> = (0..100).map(|i| line(&format!("app-{}", i % 10), i, i)).collect();
+        let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
+        assert_eq!(request.events(), 100);
+        assert_eq!(request.rejections, Rejections::default());
+        let mut seen = 0;
+        for part in &request.partitions {
+            let events = events(&part.batch);
+            assert_eq!(events.len(), part.events as usize);
+            seen += events.len();
+            for (app_id, time, value) in events {
+                assert_eq!(slot_of(&app_id) % 4, part.partition.0);
+                assert_eq!((app_id, value), (format!("app-{}", time % 10), time * 1_000_000));
+            }
+        }
+        assert_eq!(seen, 100);
+    }
+
+    #[test]
+    fn all_rejections_are_counted_and_the_first_ones_listed() {
+        let bad = REJECTIONS_LISTED_MAX + 50;
+        let body = format!("{}\n{}\n{}", line("a", 0, 1), "x\n".repeat(bad), line("a", 0, 1));
+        let request = read(&body, Format::Lines, 4).unwrap();
+        assert_eq!((request.events(), request.rejections.count), (2, bad as u64));
+        let expected: Vec<_> = (0..REJECTIONS_LISTED_MAX as u64).map(|line| (line + 2, Reason::InvalidJson)).collect();
+        assert!(request.rejections.listed == expected);
+    }
+
+    #[test]
+    fn every_byte_is_shown_once_and_in_order_whatever_is_read() {
+        let lines: Vec<String> = (0..5000).map(|i| line(&format!("app-{}", i % 17), i, i)).collect();
+        let spaced = format!("{}{}", " ".repeat(200_000), lines.join("\n"));
+        let mut batch = BatchBuilder::default();
+        (0..300).for_each(|time| batch.add("a", EventTime(time), ResponseTime(time)));
+        let batch = batch.finish();
+        let bodies = [
+            (lines.join("\n").as_bytes(), Format::Lines, 5000),
+            (spaced.as_bytes(), Format::Lines, 5000),
+            (format!("[{}]", lines.join(",")).as_bytes(), Format::Json, 5000),
+            (format!("[{},", lines[0]).as_bytes(), Format::Json, 0),
+            (&batch, Format::Batch, 300),
+            (&[], Format::Batch, 0),
+        ]
+        .map(|(body, format, events)| (body.to_vec(), format, events));
+        for (body, format, events) in bodies {
+            let mut shown = Vec::new();
+            let on_block = &mut |block: &[u8]| shown.extend_from_slice(block);
+            let builder = &mut BatchBuilder::default();
+            let request =
+                Request::read_with(builder, &body, format, TimeLimits::NONE, Expired::default(), &slots(4), on_block)
+                    .unwrap();
+            assert!(shown == body, "{format:?} of {events}");
+            assert_eq!(request.events(), events);
+        }
+    }
+
+    #[test]
+    fn lines_of_a_large_body_keep_their_numbers() {
+        let text = |number: u64| if number.is_multiple_of(700) { "x".to_owned() } else { line("a", number, number) };
+        let lines: Vec<String> = (1..=5000).map(text).collect();
+        let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
+        assert_eq!(request.events(), 4993);
+        let refused: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
+        assert_eq!(request.rejections.listed, refused);
+    }
+
+    #[test]
+    fn a_flawed_array_leaves_no_events() {
+        let body = format!("[{},", line("a", 0, 1));
+        let request = read(&body, Format::Json, 4).unwrap();
+        assert_eq!(request.partitions, []);
+        assert_eq!(request.rejections.listed, [(2, Reason::InvalidJson)]);
+    }
+
+    #[test]
+    fn a_builder_carries_nothing_over() {
+        let (mut builder, limits, slots) = (BatchBuilder::default(), TimeLimits::NONE, slots(4));
+        let long: Vec<String> = (0..300).map(|i| line(&format!("long-{i}"), i, i)).collect();
+        let (long, flawed) = (long.join("\n"), format!("[{},", line("a", 0, 1)));
+        let short = format!("{}\n{}", line("a", 7, 1), line("long-3", 8, 2));
+        for (body, format) in
+            [(&long, Format::Lines), (&short, Format::Lines), (&flawed, Format::Json), (&short, Format::Lines)]
+        {
+            let again = Request::read_with(
+                &mut builder,
+                body.as_bytes(),
+                format,
+                limits,
+                Expired::default(),
+                &slots,
+                &mut |_| {},
+            );
+            assert_eq!(again, Request::read(body.as_bytes(), format, limits, &slots));
+            assert!(builder.is_empty());
+        }
+        builder.add("left", EventTime(1), ResponseTime(1));
+        let again = Request::read_with(
+            &mut builder,
+            short.as_bytes(),
+            Format::Lines,
+            limits,
+            Expired::default(),
+            &slots,
+            &mut |_| {},
+        )
+        .unwrap();
+        assert_eq!(again.events(), 2);
+    }
+
+    #[test]
+    fn long_names_that_are_all_different_may_be_too_much_for_one_partition() {
+        let lines: Vec<String> = (0..50_000).map(|i| line(&format!("{i:0256}"), i, i)).collect();
+        let body = lines.join("\n");
+        assert!(body.len() < 16 << 20);
+        assert!(read(&body, Format::Lines, 1).unwrap_err().bytes > BATCH_BYTES_MAX);
+        assert_eq!(read(&body, Format::Lines, 4).unwrap().events(), 50_000);
+    }
+
+    #[test]
+    fn short_names_fit_a_batch_however_many() {
+        let mut body = String::new();
+        for i in 0.. {
+            // Times that jump and values with all digits are the most an event can take.
+            let line = line(&format!("{i:x}"), i * 7_919_000_017 % 9_000_000_000_000, i * 77_777_777 % 99_999_999_999);
+            if body.len() + line.len() >= 16 << 20 {
+                break;
+            }
+            body.push_str(&line);
+            body.push('\n');
+        }
+        let request = read(&body, Format::Lines, 1).unwrap();
+        assert!(request.events() > 170_000);
+        assert!(request.partitions[0].batch.len() < BATCH_BYTES_MAX);
+    }
+}

@@ -1,0 +1,417 @@
+//! The numbers of one app and hour: exact count, sum, minimum and maximum, and the distribution of the values.
+//!
+//! A rollup depends only on which values it holds and how many of them were late. Recording and merging may happen in any order
+//! and grouping, and the results are equal to the last bit. Replicas rely on it.
+//!
+//! The rollup of an hour may also have one for each of its quarters. It has them as long as every value came with its quarter.
+
+use super::{NS_PER_MS, QUARTERS, ResponseTime, Sketch, SketchConfig, ratio};
+
+/// Up to this many values are kept one by one, so that quantiles of small rollups are exact.
+pub const EXACT_VALUES_MAX: usize = 64;
+
+/// The largest count that is accepted from outside: a billion events a second for three days, all in one hour. Sums and merges of
+/// accepted rollups cannot overflow.
+const COUNT_MAX: u64 = 1 << 48;
+
+/// Count, sum, extremes and distribution of a multiset of response times.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rollup {
+    count: u64,
+    late: u64,
+    sum_ns: u128,
+    min: ResponseTime,
+    max: ResponseTime,
+    values: Values,
+    /// Together they have exactly the values above, and none has quarters itself.
+    quarters: Option<Box<[Rollup; QUARTERS]>>,
+}
+
+/// The distribution of a rollup's values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Values {
+    /// All of them, ascending, in ns; at most [`EXACT_VALUES_MAX`].
+    Exact(Vec<u64>),
+    /// How many of them fell into each bin.
+    Sketch(Sketch),
+}
+
+impl Default for Values {
+    fn default() -> Self {
+        Values::Exact(Vec::new())
+    }
+}
+
+impl Rollup {
+    /// A rollup of these values, ascending, in ns. `None` if there are too many, one is too large, they are out of order, or
+    /// `late` is larger than their number.
+    pub fn of_exact(late: u64, values: Vec<u64>) -> Option<Rollup> {
+        let count = values.len() as u64;
+        let (min, max) = (values.first().copied().unwrap_or_default(), values.last().copied().unwrap_or_default());
+        let is_whole =
+            values.len() <= EXACT_VALUES_MAX && values.is_sorted() && max <= ResponseTime::MAX.0 && late <= count;
+        is_whole.then(|| Rollup {
+            count,
+            late,
+            sum_ns: values.iter().map(|value| u128::from(*value)).sum(),
+            min: ResponseTime(min),
+            max: ResponseTime(max),
+            values: Values::Exact(values),
+            quarters: None,
+        })
+    }
+
+    /// A rollup whose values are kept as a sketch. `None` if the numbers contradict each other.
+    pub fn of_sketch(late: u64, sum_ns: u128, min: ResponseTime, max: ResponseTime, sketch: Sketch) -> Option<Rollup> {
+        let count = sketch.count();
+        let sums = u128::from(min.0) * u128::from(count)..=u128::from(max.0) * u128::from(count);
+        let is_whole =
+            (EXACT_VALUES_MAX as u64 + 1..=COUNT_MAX).contains(&count) && min <= max && max <= ResponseTime::MAX;
+        let is_whole = is_whole && sums.contains(&sum_ns) && late <= count;
+        is_whole.then_some(Rollup { count, late, sum_ns, min, max, values: Values::Sketch(sketch), quarters: None })
+    }
+
+    /// The rollup of an hour with these quarters, which have none of their own. `sketch`: that of all their values, if
+    /// [`Rollup::has_own_sketch`]. `None` if they have no value or contradict it.
+    pub fn of_quarters(quarters: [Rollup; QUARTERS], sketch: Option<Sketch>) -> Option<Rollup> {
+        let (mut exact, mut merged) = (Vec::new(), Sketch::default());
+        let filled = || quarters.iter().filter(|quarter| quarter.count > 0);
+        filled().for_each(|quarter| match &quarter.values {
+            Values::Exact(values) => exact.extend_from_slice(values),
+            Values::Sketch(sketch) => merged.merge(sketch),
+        });
+        exact.sort_unstable();
+        let (count, late) = (filled().map(Rollup::count).sum::<u64>(), filled().map(Rollup::late).sum());
+        let (min, max) = (filled().map(Rollup::min).min()?, filled().map(Rollup::max).max()?);
+        let had_sketch = sketch.is_some();
+        let mut whole = match count <= EXACT_VALUES_MAX as u64 {
+            true => Rollup::of_exact(late, exact)?,
+            false => Rollup::of_sketch(late, filled().map(Rollup::sum_ns).sum(), min, max, sketch.unwrap_or(merged))?,
+        };
+        whole.quarters = Some(Box::new(quarters));
+        (whole.count == count && whole.has_own_sketch() == had_sketch).then_some(whole)
+    }
+
+    /// Adds one value.
+    pub fn record(&mut self, value: ResponseTime, is_late: bool, config: &SketchConfig) {
+        self.quarters = None;
+        self.min = if self.count == 0 { value } else { self.min.min(value) };
+        self.max = self.max.max(value);
+        self.count += 1;
+        self.late += u64::from(is_late);
+        self.sum_ns += u128::from(value.0);
+        match &mut self.values {
+            Values::Sketch(sketch) => sketch.add(value, config),
+            Values::Exact(exact) => {
+                let place = exact.partition_point(|other| *other <= value.0);
+                exact.insert(place, value.0);
+                if exact.len() > EXACT_VALUES_MAX {
+                    self.values = Values::Sketch(Sketch::of(exact, config));
+                }
+            }
+        }
+    }
+
+    /// Adds values of one quarter (from 0) or of the whole hour, `late` of which were late. Cheaper than [`Rollup::record`] for each.
+    pub fn record_in(
+        &mut self,
+        quarter: Option<u8>,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        late: usize,
+        config: &SketchConfig,
+    ) {
+        if values.len() == 0 {
+            return;
+        }
+        if self.count == 0 && quarter.is_some() {
+            self.quarters = Some(Box::default());
+        }
+        match (&mut self.quarters, quarter) {
+            (Some(quarters), Some(place)) => quarters[usize::from(place)].record_all(values.clone(), late, config),
+            _ => self.quarters = None,
+        }
+        self.record_all(values, late, config);
+    }
+
+    fn record_all(
+        &mut self,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        late: usize,
+        config: &SketchConfig,
+    ) {
+        let count = values.len();
+        let (mut sum_ns, mut min, mut max) = (0u128, ResponseTime(u64::MAX), ResponseTime(0));
+        for value in values.clone() {
+            sum_ns += u128::from(value.0);
+            min = min.min(value);
+            max = max.max(value);
+        }
+        self.min = if self.count == 0 { min } else { self.min.min(min) };
+        self.max = self.max.max(max);
+        self.count += count as u64;
+        self.late += late as u64;
+        self.sum_ns += sum_ns;
+        match &mut self.values {
+            Values::Sketch(sketch) => values.for_each(|value| sketch.add(value, config)),
+            Values::Exact(exact) if exact.len() + count <= EXACT_VALUES_MAX => {
+                exact.extend(values.map(|value| value.0));
+                exact.sort_unstable();
+            }
+            Values::Exact(exact) => {
+                let mut sketch = Sketch::of(exact, config);
+                values.for_each(|value| sketch.add(value, config));
+                self.values = Values::Sketch(sketch);
+            }
+        }
+    }
+
+    /// Adds all values of `other`, which must be of the same configuration.
+    pub fn merge(&mut self, other: &Rollup, config: &SketchConfig) {
+        let quarters = match (self.quarters.take(), &other.quarters) {
+            (Some(mut own), Some(others)) => {
+                own.iter_mut().zip(others.iter()).for_each(|(own, other)| own.merge_whole(other, config));
+                Some(own)
+            }
+            (own, _) if other.count == 0 => own,
+            (_, others) if self.count == 0 => others.clone(),
+            _ => None,
+        };
+        self.merge_whole(other, config);
+        self.quarters = quarters;
+    }
+
+    /// Like [`Rollup::merge`] for a rollup of another hour or app: the result has no quarters.
+    pub fn merge_whole(&mut self, other: &Rollup, config: &SketchConfig) {
+        self.quarters = None;
+        if other.count == 0 {
+            return;
+        }
+        self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
+        self.max = self.max.max(other.max);
+        self.count += other.count;
+        self.late += other.late;
+        self.sum_ns += other.sum_ns;
+        let own = std::mem::take(&mut self.values);
+        self.values = match (own, &other.values) {
+            (Values::Exact(mut own), Values::Exact(others)) => {
+                own.extend_from_slice(others);
+                own.sort_unstable();
+                if own.len() > EXACT_VALUES_MAX { Values::Sketch(Sketch::of(&own, config)) } else { Values::Exact(own) }
+            }
+            (Values::Exact(own), Values::Sketch(others)) => {
+                let mut sketch = Sketch::of(&own, config);
+                sketch.merge(others);
+                Values::Sketch(sketch)
+            }
+            (Values::Sketch(mut sketch), Values::Exact(others)) => {
+                others.iter().for_each(|value| sketch.add(ResponseTime(*value), config));
+                Values::Sketch(sketch)
+            }
+            (Values::Sketch(mut sketch), Values::Sketch(others)) => {
+                sketch.merge(others);
+                Values::Sketch(sketch)
+            }
+        };
+    }
+
+    /// How many values there are.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// How many of them arrived after their window had been sealed.
+    pub fn late(&self) -> u64 {
+        self.late
+    }
+
+    /// The exact sum in ns.
+    pub fn sum_ns(&self) -> u128 {
+        self.sum_ns
+    }
+
+    /// The smallest value; zero if there is none.
+    pub fn min(&self) -> ResponseTime {
+        self.min
+    }
+
+    /// The largest value; zero if there is none.
+    pub fn max(&self) -> ResponseTime {
+        self.max
+    }
+
+    /// The distribution.
+    pub fn values(&self) -> &Values {
+        &self.values
+    }
+
+    /// Its quarters, if all values came with one.
+    pub fn quarters(&self) -> Option<&[Rollup; QUARTERS]> {
+        self.quarters.as_deref()
+    }
+
+    /// Whether it has a sketch that does not follow from those of its quarters, because some of them keep their values one by one.
+    pub fn has_own_sketch(&self) -> bool {
+        let is_exact = |quarter: &Rollup| matches!(&quarter.values, Values::Exact(values) if !values.is_empty());
+        matches!(self.values, Values::Sketch(_)) && self.quarters().into_iter().flatten().any(is_exact)
+    }
+
+    /// The average in ms, the double nearest to the exact one; zero if there is no value.
+    pub fn average_ms(&self) -> f64 {
+        if self.count == 0 {
+            return 0.0;
+        }
+        ratio::nearest(self.sum_ns, u128::from(self.count) * u128::from(NS_PER_MS))
+    }
+
+    /// Bytes it takes in memory.
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Rollup>()
+            + self.quarters().into_iter().flatten().map(Rollup::memory_bytes).sum::<usize>()
+            + match &self.values {
+                Values::Exact(exact) => exact.capacity() * size_of::<u64>(),
+                Values::Sketch(sketch) => sketch.memory_bytes(),
+            }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn rollup_of(values: &[u64], config: &SketchConfig) -> Rollup {
+        let mut rollup = Rollup::default();
+        values.iter().for_each(|value| rollup.record(ResponseTime(*value), false, config));
+        rollup
+    }
+
+    #[test]
+    fn small_rollup_is_exact() {
+        let config = SketchConfig::default();
+        let rollup = rollup_of(&[3_000_000, 1_000_000, 2_000_000, 10_000_000], &config);
+        assert_eq!(rollup.average_ms(), 4.0);
+        assert_eq!((rollup.min().as_ms(), rollup.max().as_ms()), (1.0, 10.0));
+    }
+
+    #[test]
+    fn late_events_count_and_are_counted_apart() {
+        let config = SketchConfig::default();
+        let mut rollup = rollup_of(&[1, 2], &config);
+        rollup.record(ResponseTime(3), true, &config);
+        assert_eq!((rollup.count(), rollup.late()), (3, 1));
+        rollup.merge(&rollup.clone(), &config);
+        assert_eq!((rollup.count(), rollup.late()), (6, 2));
+    }
+
+    #[test]
+    fn the_longest_response_times_sum_exactly() {
+        let rollup = rollup_of(&[ResponseTime::MAX.0; 1000], &SketchConfig::default());
+        assert_eq!((rollup.sum_ns(), rollup.average_ms()), (100_000_000_000_000_000_000, 1e11));
+    }
+
+    #[test]
+    fn contradicting_numbers_are_refused() {
+        let [min, max] = [1, 1000].map(ResponseTime);
+        let sketch = |count| Sketch::of_bins(0, (-690, count), std::iter::empty()).unwrap();
+        let of = |late, sum, min, max, count| Rollup::of_sketch(late, sum, min, max, sketch(count));
+        assert!(of(100, 5000, min, max, 100).is_some());
+        for flawed in [
+            of(101, 5000, min, max, 100),
+            of(0, 99, min, max, 100),
+            of(0, 100_001, min, max, 100),
+            of(0, 5000, max, min, 100),
+            of(0, 5000, min, ResponseTime(u64::MAX), 100),
+            of(0, 640, min, max, 64),
+            of(0, 1 << 50, min, max, COUNT_MAX + 1),
+            Rollup::of_exact(2, vec![1]),
+            Rollup::of_exact(0, vec![2, 1]),
+            Rollup::of_exact(0, vec![ResponseTime::MAX.0 + 1]),
+            Rollup::of_exact(0, vec![1; 65]),
+        ] {
+            assert_eq!(flawed, None);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn values_together_are_the_same_as_one_by_one(
+            runs in prop::collection::vec((prop::collection::vec(0u64..=ResponseTime::MAX.0, 0..50), any::<bool>()), 0..5),
+        ) {
+            let config = SketchConfig::default();
+            let (mut together, mut single) = (Rollup::default(), Rollup::default());
+            for (values, are_late) in runs {
+                let late = if are_late { values.len() / 2 } else { 0 };
+                together.record_in(None, values.iter().map(|value| ResponseTime(*value)), late, &config);
+                for (index, value) in values.iter().enumerate() {
+                    single.record(ResponseTime(*value), index < late, &config);
+                }
+                prop_assert_eq!(&together, &single);
+            }
+        }
+
+        #[test]
+        fn the_average_is_the_nearest_double(values in prop::collection::vec(0u64..=ResponseTime::MAX.0, 1..100)) {
+            let rollup = rollup_of(&values, &SketchConfig::default());
+            let divisor = values.len() as u128 * u128::from(NS_PER_MS);
+            let mut rest = rollup.sum_ns() % divisor;
+            let mut text = format!("{}.", rollup.sum_ns() / divisor);
+            for _ in 0..60 {
+                rest *= 10;
+                text += &(rest / divisor).to_string();
+                rest %= divisor;
+            }
+            prop_assert_eq!(rollup.average_ms(), text.parse::<f64>().unwrap());
+        }
+
+        #[test]
+        fn any_order_and_grouping_gives_the_same_rollup(
+            values in prop::collection::vec(0u64..=ResponseTime::MAX.0, 0..200),
+            cuts in prop::collection::vec(0usize..200, 0..4),
+        ) {
+            let config = SketchConfig::default();
+            let whole = rollup_of(&values, &config);
+            let mut cuts: Vec<usize> = cuts.into_iter().map(|cut| cut.min(values.len())).collect();
+            cuts.extend([0, values.len()]);
+            cuts.sort_unstable();
+            let mut merged = Rollup::default();
+            for pair in cuts.windows(2).rev() {
+                merged.merge(&rollup_of(&values[pair[0]..pair[1]], &config), &config);
+            }
+            prop_assert_eq!(&merged, &whole);
+            let again = match whole.values().clone() {
+                Values::Exact(exact) => Rollup::of_exact(whole.late(), exact),
+                Values::Sketch(sketch) => Rollup::of_sketch(whole.late(), whole.sum_ns(), whole.min(), whole.max(), sketch),
+            };
+            prop_assert_eq!(again, Some(whole));
+        }
+
+        #[test]
+        fn quarters_are_kept_in_any_order_unless_a_value_came_without_one(
+            mut parts in prop::collection::vec((prop::option::weighted(0.9, 0u8..4), prop::collection::vec(0u64..999, 0..50)), 0..8),
+        ) {
+            let config = SketchConfig::default();
+            let (mut recorded, mut merged) = (Rollup::default(), Rollup::default());
+            let record = |rollup: &mut Rollup, (place, values): &(Option<u8>, Vec<u64>)| {
+                rollup.record_in(*place, values.iter().copied().map(ResponseTime), 0, &config);
+            };
+            parts.iter().for_each(|part| record(&mut recorded, part));
+            for part in parts.iter().rev() {
+                let mut delta = Rollup::default();
+                record(&mut delta, part);
+                merged.merge(&delta, &config);
+            }
+            prop_assert_eq!(&merged, &recorded);
+            parts.retain(|(_, values)| !values.is_empty());
+            let values_of = |wanted: &dyn Fn(Option<u8>) -> bool| {
+                let values: Vec<u64> = parts.iter().filter(|part| wanted(part.0)).flat_map(|part| part.1.clone()).collect();
+                rollup_of(&values, &config)
+            };
+            let is_divided = !parts.is_empty() && parts.iter().all(|(place, _)| place.is_some());
+            let quarters = is_divided.then(|| [0, 1, 2, 3].map(|wanted| values_of(&|place| place == Some(wanted))));
+            prop_assert_eq!(merged.quarters(), quarters.as_ref());
+            let mut whole = Rollup::default();
+            whole.merge_whole(&merged, &config);
+            prop_assert_eq!(whole, values_of(&|_| true));
+        }
+    }
+}

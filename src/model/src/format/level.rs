@@ -1,0 +1,12 @@
+//! Feature levels: what a node may write or send once all members of its cluster understand it.
+
+/// Commands in a partition's log, questions for their outcome, version 3 of a partition's state, and settings that change.
+pub const LEVEL_COMMANDS: u16 = 2;
+
+/// Scans of many apps, rollups with quarters, and the setting that asks for them.
+pub const LEVEL_SCANS: u16 = 3;
+
+const _: () = assert!(LEVEL_SCANS <= FEATURE_LEVEL);
+
+/// The highest level that this build understands.
+pub const FEATURE_LEVEL: u16 = cluster_base::PROTECTION_LEVEL;

@@ -1,0 +1,33 @@
+//! Byte layouts that several modules share, one file each. A layout that only one module uses is in that module.
+//!
+//! To change a layout, give it a new version number, and keep the decoder of the old version and its golden bytes under
+//! `tests/golden`. `docs/formats.md` lists all layouts.
+
+mod batch;
+mod block;
+mod checkpoint;
+pub mod codec;
+mod command;
+mod entry;
+#[cfg(any(test, feature = "testing"))]
+pub mod golden;
+mod level;
+mod reads;
+mod rollup;
+mod scan;
+mod token;
+
+pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+pub use block::{Block, Encoded, Unpacked};
+pub use checkpoint::{Checkpoint, CheckpointAnswer, CheckpointReader, Consumed, DELTA_RATIO, Quarantined, Tally};
+pub use codec::Error;
+pub use command::{Command, CommandEntry, Envelope};
+pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
+pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS, LEVEL_SCANS};
+pub use reads::{
+    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt,
+    StoredHours, StoredSummary,
+};
+pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
+pub use scan::{AppFilter, AppRollups, Periods, ScanSelection, Scanned, StoredScan, add_to};
+pub use token::{Token, TokenError};

@@ -1,0 +1,171 @@
+//! Answers what operators ask, from all parts of the node.
+
+use super::exposure::Exposure;
+use super::settings::ClusterSettings;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::environment::Environment;
+use cluster::{Cluster, NodeId, Offset, PartitionId};
+use hourmark_api::{Digest, QuarantinedEntry, SecurityAnswer, SettingsAnswer};
+use hourmark_metrics::{Figures, PartitionFigures};
+use hourmark_model::format::Quarantined;
+use hourmark_query::Query;
+use hourmark_server::admin::{Progress, Source};
+use hourmark_store::{Account, PartitionState, Store};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long the metadata group may take to decide about a node.
+const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Answers from the cluster, the store and the settings.
+pub struct NodeSource {
+    /// The cluster.
+    pub cluster: Cluster,
+    /// Asks the leaders of partitions that this node does not hold.
+    pub query: Query,
+    /// This node's replicas.
+    pub store: Store,
+    /// Settings that all nodes share.
+    pub settings: ClusterSettings,
+    /// Knows what is open to the network.
+    pub exposure: Exposure,
+    /// Tells how much disk space is used.
+    pub environment: Environment,
+}
+
+impl NodeSource {
+    async fn read_quarantined(
+        &self,
+        partition: &PartitionState,
+        from: Offset,
+        entries_max: usize,
+    ) -> Result<Vec<Quarantined>, String> {
+        let reader = partition.reader();
+        let found = self.environment.tasks.blocking(move || reader.quarantined(from, entries_max)).await;
+        found.map_err(|error| error.to_string())
+    }
+}
+
+#[async_trait]
+impl Source for NodeSource {
+    fn status(&self) -> cluster::Status {
+        self.cluster.status()
+    }
+
+    fn settings(&self) -> SettingsAnswer {
+        SettingsAnswer {
+            relative_accuracy: self.settings.relative_accuracy,
+            lateness_ms: self.settings.lateness_ms,
+            partitions: self.cluster.partitions().len(),
+            replication_factor: self.cluster.replication_factor(),
+        }
+    }
+
+    fn security(&self) -> SecurityAnswer {
+        self.exposure.answer()
+    }
+
+    async fn disk_used_bytes(&self) -> Option<u64> {
+        let disk = self.environment.disk.clone();
+        self.environment.tasks.blocking(move || disk.usage()).await.ok().map(|usage| usage.used_bytes)
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        self.cluster.ready()
+    }
+
+    async fn progress(&self, partition: PartitionId) -> Option<Progress> {
+        let progress = self.query.progress(partition).await?;
+        Some(Progress { consumed_offset: progress.consumed.map(|offset| offset.0), lag_events: progress.lag_events })
+    }
+
+    async fn digests(&self) -> Result<Vec<Digest>, String> {
+        let partitions = self.store.partitions().into_iter();
+        let digests = partitions.map(|partition| {
+            let Account { digest, events, tally, pending, erased } = partition.account();
+            Digest {
+                partition: partition.id().0,
+                consumed_offset: digest.consumed.map(|offset| offset.0),
+                digest: format!("{:016x}{:016x}{:016x}", digest.rollups, digest.identities, digest.counters),
+                events,
+                counted: tally.counted,
+                duplicate: tally.duplicate,
+                quarantined: tally.quarantined,
+                pending,
+                erased,
+            }
+        });
+        Ok(digests.collect())
+    }
+
+    async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String> {
+        let mut entries = Vec::new();
+        for partition in self.store.partitions() {
+            let found = self.read_quarantined(&partition, Offset(0), entries_max - entries.len()).await?;
+            entries.extend(found.into_iter().map(|entry| QuarantinedEntry {
+                partition: partition.id().0,
+                offset: entry.offset,
+                events: entry.events,
+                bytes: entry.payload.len() as u64,
+                reason: entry.reason,
+            }));
+            if entries.len() >= entries_max {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+
+    async fn quarantined_payload(&self, partition: PartitionId, offset: u64) -> Result<Option<Bytes>, String> {
+        let Some(partition) = self.store.find(partition) else { return Ok(None) };
+        let found = self.read_quarantined(&partition, Offset(offset), 1).await?;
+        Ok(found.into_iter().next().filter(|entry| entry.offset == offset).map(|entry| entry.payload))
+    }
+
+    async fn drain_node(&self, node: NodeId, drains: bool) -> Result<bool, String> {
+        let deadline = Instant::now() + DECISION_TIMEOUT;
+        self.cluster.drain_node(node, drains, deadline).await.map_err(|error| error.to_string())
+    }
+
+    async fn remove_node(&self, node: NodeId) -> Result<bool, String> {
+        let deadline = Instant::now() + DECISION_TIMEOUT;
+        self.cluster.remove_node(node, deadline).await.map_err(|error| error.to_string())
+    }
+
+    async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String {
+        self.query.scrape(prefix, apps_max).await
+    }
+
+    async fn figures(&self) -> Figures {
+        self.exposure.measure();
+        let disk_bytes = self.disk_used_bytes().await.unwrap_or(0);
+        let log = self.cluster.log_activity();
+        let leaderships = self.cluster.leaderships().borrow().clone();
+        let status = self.cluster.status();
+        let number = |offset: Option<Offset>| offset.map_or(0, |offset| offset.0);
+        let partitions = status.partitions.iter().map(|partition| {
+            let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
+            let figures = PartitionFigures {
+                is_leader: leaderships.contains_key(&partition.id),
+                term: partition.term.0,
+                commit_offset: number(partition.commit_offset),
+                consumed_offset: number(stored.consumed),
+                lag_events: stored.lag_events,
+                lag_ms: u64::try_from(stored.lag.as_millis()).unwrap_or(u64::MAX),
+                quarantined: stored.quarantined_entries,
+            };
+            (partition.id.0, figures)
+        });
+        // The status has all partitions of the cluster, with their leaders' figures where this node has no replica.
+        let held = status.partitions.iter().filter(|partition| self.cluster.replica(partition.id).is_some());
+        Figures {
+            log_bytes: held.map(|partition| partition.log_bytes).sum(),
+            disk_bytes,
+            log_fsyncs: log.syncs,
+            log_fsync_seconds: log.sync_time.as_secs_f64(),
+            append_retries: self.cluster.append_retries(),
+            partitions: partitions.collect(),
+        }
+    }
+}

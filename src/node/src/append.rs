@@ -1,0 +1,47 @@
+//! Implements the log that `ingest` appends to.
+
+use super::current_settings::CurrentSettings;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::{Cluster, PartitionId};
+use hourmark_auth::KnownApps;
+use hourmark_ingest::{Append, AppendError};
+use hourmark_model::domain::Expiry;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Appends entries through the cluster.
+pub struct ClusterAppend {
+    pub cluster: Cluster,
+    pub settings: CurrentSettings,
+    pub apps: KnownApps,
+}
+
+#[async_trait]
+impl Append for ClusterAppend {
+    fn slots(&self) -> Arc<[PartitionId]> {
+        self.cluster.slots()
+    }
+
+    fn expiry(&self) -> Option<Arc<Expiry>> {
+        self.settings.expiry()
+    }
+
+    fn known_apps(&self) -> Option<&KnownApps> {
+        Some(&self.apps)
+    }
+
+    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        if let Some(reason) = self.cluster.conflict() {
+            return Err(AppendError::Unavailable(reason));
+        }
+        match self.cluster.append(partition, entry, deadline).await {
+            Ok(appended) => Ok(appended.answer),
+            Err(cluster::AppendError::TooLarge) => Err(AppendError::TooLarge),
+            // A partition's state machine refuses entries for this reason only.
+            Err(cluster::AppendError::NotAdmitted) => Err(AppendError::ClockSkew),
+            Err(cluster::AppendError::DiskFull) => Err(AppendError::DiskFull),
+            Err(error) => Err(AppendError::Unavailable(error.to_string())),
+        }
+    }
+}

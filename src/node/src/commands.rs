@@ -1,0 +1,226 @@
+//! Appends commands to the logs of partitions, and waits for their outcome.
+
+use super::current_settings::{self, CurrentSettings};
+use super::outcomes::{self, Question};
+use async_trait::async_trait;
+use cluster::environment::Environment;
+use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
+use futures::future::join_all;
+use hourmark_model::domain::{
+    EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits, Verdict, Verdicts, Window,
+};
+use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS, LEVEL_SCANS};
+use hourmark_query::Conditions as _;
+use hourmark_server::admin::{CommandError, Eraser, Outcome};
+use hourmark_server::http;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// How long an append may take: longer than an election.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a leader may take to carry a command out.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
+/// How much longer the other replicas are waited for.
+const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
+// The client must get the outcome, or a refusal that says what is known of it, before the server gives its request up.
+const _: () = assert!(
+    APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() < http::REQUEST_TIMEOUT.as_secs()
+);
+/// The pause in which this node learns of newer settings.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Gives this node's commands.
+pub struct Commands {
+    cluster: Cluster,
+    environment: Environment,
+    settings: CurrentSettings,
+    /// Identifies this process in its commands, which are numbered apart from its entries of events.
+    edge: u128,
+    sequences: BTreeMap<PartitionId, AtomicU64>,
+}
+
+impl Commands {
+    /// Gives commands to the partitions of `cluster`.
+    pub fn new(cluster: &Cluster, environment: &Environment, settings: CurrentSettings) -> Commands {
+        let sequences = cluster.partitions().into_iter().map(|partition| (partition, AtomicU64::new(0))).collect();
+        let edge = environment.entropy.next_u128();
+        Commands { cluster: cluster.clone(), environment: environment.clone(), settings, edge, sequences }
+    }
+
+    /// Has one partition carry a command out. The feature level must allow it.
+    pub async fn give_to(
+        &self,
+        partition: PartitionId,
+        command: Command,
+        identity: Option<Identity>,
+    ) -> Result<Outcome, CommandError> {
+        let erases = matches!(command, Command::Erase(_));
+        let is_expiry = matches!(command.selection(), Selection::Expired(_));
+        let (offset, is_repeat) = self.append(partition, command, identity).await?;
+        let (question, deadline) = (Question { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
+        let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
+        let erased =
+            erased.ok_or_else(|| CommandError::Unavailable(format!("partition {partition} is not done yet")))?;
+        let mut outcome = Outcome { erased, is_repeat, ..Outcome::default() };
+        outcome.token.add(partition, offset);
+        if erases && erased.hours > 0 {
+            tracing::info!(%partition, %offset, erased.apps, erased.hours, erased.events, is_repeat, "hours erased");
+        }
+        // Also if nothing was left to erase: a replica may still have what an earlier erasure took. Expiry comes every hour, and nobody
+        // waits.
+        if erases && (erased.hours > 0 || !is_expiry) {
+            outcome.pending_nodes.extend(self.pending_nodes(partition, offset).await);
+        }
+        Ok(outcome)
+    }
+
+    /// Returns the offset at which the command counts, and whether that is of an earlier attempt.
+    async fn append(
+        &self,
+        partition: PartitionId,
+        command: Command,
+        identity: Option<Identity>,
+    ) -> Result<(Offset, bool), CommandError> {
+        let envelope = Envelope {
+            edge: self.edge,
+            edge_sequence: self.sequences[&partition].fetch_add(1, Ordering::Relaxed),
+            stamp_ms: self.environment.clock.stamp_ms(),
+            identities: vec![identity],
+        };
+        let entry = Entry::Command(CommandEntry { envelope, command }).encode();
+        let appended =
+            self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
+        let verdicts: Option<Verdicts> = postcard::from_bytes(&appended.answer).ok();
+        match verdicts.as_ref().map(|verdicts| (verdicts.offset, &verdicts.parts[..])) {
+            Some((offset, [Verdict::Accepted])) => Ok((Offset(offset), false)),
+            Some((_, [Verdict::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
+            Some((_, [Verdict::TableFull])) => {
+                Err(CommandError::Unavailable(format!("partition {partition} remembers as many senders as it can")))
+            }
+            _ => Err(CommandError::Unavailable(format!("partition {partition} cannot tell the command from a repeat"))),
+        }
+    }
+
+    /// Waits a little for all replicas, and returns the nodes that have not stored the command's effect by then.
+    async fn pending_nodes(&self, partition: PartitionId, offset: Offset) -> Vec<NodeId> {
+        let (question, deadline) = (Question { offset, is_durable: true }, Instant::now() + REPLICAS_TIMEOUT);
+        let asked = self.cluster.holders(partition).into_iter().map(|node| async move {
+            let is_done = self.cluster.is_alive(node)
+                && outcomes::ask(&self.cluster, partition, Target::Node(node), question, deadline).await.is_some();
+            (!is_done).then_some(node)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The part of a selection that each partition has.
+    fn split(&self, selection: &Selection) -> Vec<(PartitionId, Selection)> {
+        let Selection::Named(apps) = selection else {
+            return self.sequences.keys().map(|partition| (*partition, selection.clone())).collect();
+        };
+        let (slots, mut parts) = (self.cluster.slots(), BTreeMap::<_, BTreeMap<_, _>>::new());
+        for (app, hours) in apps {
+            parts.entry(slots[usize::from(app.slot())]).or_default().insert(app.clone(), hours.clone());
+        }
+        parts.into_iter().map(|(partition, apps)| (partition, Selection::Named(apps))).collect()
+    }
+
+    fn check_level(&self, level: u16) -> Result<(), CommandError> {
+        if self.cluster.feature_level() >= level {
+            return Ok(());
+        }
+        let nodes = self.cluster.status().nodes.into_iter();
+        let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < level));
+        let old: Vec<_> = old.map(|node| format!("{} ({})", node.id, node.name)).collect();
+        Err(match old.is_empty() {
+            true => CommandError::Unavailable("the feature level is about to rise".to_owned()),
+            false => CommandError::OldNodes(old.join(", ")),
+        })
+    }
+}
+
+#[async_trait]
+impl Eraser for Commands {
+    async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
+        self.check_level(LEVEL_COMMANDS)?;
+        let identity = key.map(|key| identity(key, &command));
+        let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
+            let part = match command {
+                Command::Count(_) => Command::Count(selection),
+                Command::Erase(_) => Command::Erase(selection),
+            };
+            self.give_to(partition, part, identity.clone())
+        });
+        let mut all = Outcome::default();
+        for outcome in join_all(parts).await {
+            let outcome = outcome?;
+            all.erased += outcome.erased;
+            all.is_repeat |= outcome.is_repeat;
+            outcome.token.offsets().for_each(|(partition, offset)| all.token.add(partition, offset));
+            all.pending_nodes.extend(outcome.pending_nodes);
+        }
+        Ok(all)
+    }
+
+    fn expiry(&self) -> Expiry {
+        let none = || Expiry { now: EventTime(self.environment.clock.stamp_ms()).hour(), ..Expiry::default() };
+        self.settings.expiry().map_or_else(none, |expiry| Expiry::clone(&expiry))
+    }
+
+    fn window(&self) -> Window {
+        self.settings.window()
+    }
+
+    async fn set(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        base: Option<u64>,
+    ) -> Result<(u64, Window), CommandError> {
+        self.check_level(if window == Some(Window::Quarter) { LEVEL_SCANS } else { LEVEL_COMMANDS })?;
+        let deadline = Instant::now() + APPEND_TIMEOUT;
+        loop {
+            let (revision, current) =
+                self.settings.get().map(|(expiry, window)| (expiry.revision, window)).unwrap_or_default();
+            // The window stays as the revision has it that is replaced, so this node has to know that one.
+            if base > Some(revision) && window.is_none() {
+                if Instant::now() > deadline {
+                    return Err(CommandError::Conflict);
+                }
+                sleep(CONFLICT_PAUSE).await;
+                continue;
+            }
+            let (known, window) = (base.unwrap_or(revision), window.unwrap_or(current));
+            match self
+                .cluster
+                .change_settings(known, current_settings::encode(retention, window), deadline)
+                .await
+                .map_err(not_appended)?
+            {
+                Some(revision) => return Ok((revision, window)),
+                None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
+                None => sleep(CONFLICT_PAUSE).await,
+            }
+        }
+    }
+}
+
+/// What partitions recognise a repeated request by. Another request with the same key is a new one: only some partitions could refuse it.
+fn identity(producer: ProducerId, command: &Command) -> Identity {
+    let request = match command.selection() {
+        // A repeat may come in another hour.
+        Selection::Expired(expiry) => postcard::to_allocvec(&(matches!(command, Command::Count(_)), &expiry.retention)),
+        _ => postcard::to_allocvec(command),
+    };
+    let body_hash = xxh3_64(&request.expect("memory is there"));
+    Identity { producer, sequence: Sequence(body_hash), body_hash, limits: TimeLimits::NONE }
+}
+
+fn not_appended(error: AppendError) -> CommandError {
+    match error {
+        AppendError::TooLarge => CommandError::TooLarge,
+        error => CommandError::Unavailable(error.to_string()),
+    }
+}

@@ -1,0 +1,87 @@
+//! What a node does by itself about erasures: lets hours expire, sweeps erased rollups, and gets their bytes out of its files.
+
+use super::commands::Commands;
+use super::current_settings::CurrentSettings;
+use cluster::Cluster;
+use cluster::environment::Environment;
+use cluster::history::{self, Observation};
+use futures::future::join_all;
+use hourmark_model::domain::{Expiry, Selection};
+use hourmark_model::format::Command;
+use hourmark_store::Store;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How often to look whether anything has expired, or is to be swept.
+const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A scrub copies the whole store. The next one waits this many times as long as that took.
+const SCRUB_PAUSE_FACTOR: u32 = 50;
+/// But no longer than this: it is the time that erased data may stay in a file.
+const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(24);
+
+/// The parts of the node that this takes.
+pub struct ErasureTasks {
+    pub cluster: Cluster,
+    pub store: Store,
+    pub commands: Arc<Commands>,
+    pub settings: CurrentSettings,
+}
+
+impl ErasureTasks {
+    /// Starts the tasks. `scrub_pause`: the least time between two scrubs.
+    pub fn start(self, environment: &Environment, scrub_pause: Duration) {
+        environment.tasks.spawn("sweep", sweep(self.store.clone()));
+        environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
+        environment.tasks.spawn("expiry", self.expire());
+    }
+
+    /// Gives the partitions that this node leads a command at each new hour, and for new settings.
+    async fn expire(self) {
+        loop {
+            // Acts on what it has seen a moment ago: the request that changes the settings should be the one that counts what expires.
+            let seen = self.settings.expiry();
+            sleep(LOOK_INTERVAL).await;
+            let Some(expiry) = seen.filter(|seen| self.settings.expiry().as_ref() == Some(seen)) else { continue };
+            let led = self.cluster.leaderships().borrow().clone();
+            let is_due = |id: &_| {
+                self.store.find(*id).is_some_and(|state| !state.has_commands() && expiry.is_due_after(&state.expiry()))
+            };
+            let command = Command::Erase(Selection::Expired(Expiry::clone(&expiry)));
+            let given = led.into_keys().filter(is_due).map(|id| self.commands.give_to(id, command.clone(), None));
+            for error in join_all(given).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(%error, "hours have not expired now");
+            }
+        }
+    }
+}
+
+async fn sweep(store: Store) {
+    loop {
+        sleep(LOOK_INTERVAL).await;
+        store.sweep().await;
+    }
+}
+
+async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
+    let mut copying = Duration::ZERO;
+    loop {
+        sleep((SCRUB_PAUSE_FACTOR * copying).max(pause_min).min(SCRUB_PAUSE_MAX)).await;
+        let begun = Instant::now();
+        let is_copied = store.begin_scrub().await;
+        copying = begun.elapsed();
+        let scrubbed = async {
+            if is_copied? {
+                cluster.scrub_log().await;
+                store.end_scrub().await?;
+                tracing::info!("removed data is gone from the store and the log");
+                history::record(Observation::FilesScrubbed);
+            }
+            std::io::Result::Ok(())
+        };
+        if let Err(error) = scrubbed.await.and(store.remove_asides().await) {
+            tracing::warn!(%error, "removed data is still in this node's files; it is tried again");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What of a node is open to the network.
+
+use cluster::Cluster;
+use hourmark_api::SecurityAnswer;
+use hourmark_config::Config;
+use hourmark_metrics::AccessMetrics;
+use hourmark_server::access::KeyGate;
+
+/// Judges a node's settings together with the cluster's keys and certificates.
+pub struct Exposure {
+    /// The addresses that are beyond loopback.
+    http: Option<String>,
+    nodes: Option<String>,
+    has_https: bool,
+    gate: KeyGate,
+    cluster: Cluster,
+    metrics: AccessMetrics,
+}
+
+impl Exposure {
+    /// That of the node with these settings. Logs what is open.
+    pub fn announce(config: &Config, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
+        let (http, nodes) = (beyond_loopback(&config.http_addr), beyond_loopback(&config.cluster_addr));
+        let (gate, cluster, metrics) = (gate.clone(), cluster.clone(), metrics.clone());
+        let exposure = Exposure { http, nodes, has_https: !config.tls_cert.is_empty(), gate, cluster, metrics };
+        exposure.warnings().into_iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
+        exposure
+    }
+
+    /// What is wrong with the HTTP port, and with the port for nodes.
+    fn warnings(&self) -> [Option<String>; 2] {
+        let http = self.http.as_ref().filter(|_| !self.gate.is_closed()).map(|address| {
+            format!("anybody who reaches {address} can read, write and erase: `hourmark key create NAME --can admin` closes it")
+        });
+        let nodes = self.nodes.as_ref().filter(|_| self.cluster.access().allows_plain()).map(|address| {
+            format!("anybody who reaches {address} can act as a node, until all have --cluster-ca: see `hourmark certs --help`")
+        });
+        [http, nodes]
+    }
+
+    /// Brings the metrics up to date.
+    pub fn measure(&self) {
+        for (gauge, warning) in self.metrics.exposed.iter().zip(self.warnings()) {
+            gauge.set(warning.is_some().into());
+        }
+    }
+
+    /// What `/v1/cluster` says.
+    pub fn answer(&self) -> SecurityAnswer {
+        SecurityAnswer {
+            needs_key: self.gate.is_closed(),
+            https: self.has_https,
+            nodes_encrypted: self.cluster.access().is_encrypted(),
+            warnings: self.warnings().into_iter().flatten().collect(),
+        }
+    }
+}
+
+fn beyond_loopback(address: &str) -> Option<String> {
+    let is_loopback = cluster::ip_of(address).map_or(address.starts_with("localhost:"), |ip| ip.is_loopback());
+    (!is_loopback).then(|| address.to_owned())
+}

@@ -1,0 +1,119 @@
+//! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
+
+use super::outcomes;
+use super::settings::ClusterSettings;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::environment::{Environment, is_exhausted};
+use cluster::{Host, KeySource, PartitionId, StateMachine};
+use hourmark_metrics::StoreMetrics;
+use hourmark_query::LedPartitions;
+use hourmark_server::access::KeyGate;
+use hourmark_server::admin::Starting;
+use hourmark_store::{Engine, Policy, Store};
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::OnceCell;
+use tokio::time::sleep;
+
+/// How often to try again to open the store while the disk is full.
+const ROOM_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Opens partitions in the node's store, and answers questions of other nodes once the node can.
+pub struct ProductHost {
+    environment: Environment,
+    engine: Engine,
+    policy: Policy,
+    metrics: StoreMetrics,
+    starting: Starting,
+    gate: KeyGate,
+    store: OnceCell<Store>,
+    led: OnceLock<LedPartitions>,
+}
+
+impl ProductHost {
+    /// Creates the host. Its store is opened when the cluster's settings are known.
+    pub fn new(
+        environment: Environment,
+        engine: Engine,
+        policy: Policy,
+        metrics: StoreMetrics,
+        starting: Starting,
+        gate: KeyGate,
+    ) -> ProductHost {
+        let (store, led) = (OnceCell::new(), OnceLock::new());
+        ProductHost { environment, engine, policy, metrics, starting, gate, store, led }
+    }
+
+    /// Returns the node's store. The first call opens it with the cluster's settings.
+    pub async fn store(&self, settings: &ClusterSettings) -> io::Result<Store> {
+        #[cfg(feature = "planted-bugs")]
+        let settings = &super::planted::sketches(*settings);
+        let open = || {
+            Store::open(
+                &self.environment,
+                self.engine.clone(),
+                settings.sketch(),
+                self.policy.clone(),
+                self.metrics.clone(),
+            )
+        };
+        Ok(self.store.get_or_try_init(open).await?.clone())
+    }
+
+    /// Returns the node's store. If the disk is too full to open it, waits until there is space.
+    pub async fn store_when_there_is_room(&self, settings: &ClusterSettings) -> io::Result<Store> {
+        self.starting.waits_for("opening the stored rollups");
+        loop {
+            match self.store(settings).await {
+                Err(error) if is_exhausted(&error) => {
+                    tracing::warn!(%error, "the store is not opened now; it is tried again");
+                    self.starting.waits_for(&format!("opening the stored rollups: {error}"));
+                    sleep(ROOM_INTERVAL).await;
+                }
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Answers questions of other nodes from now on.
+    pub fn answer_by(&self, led: LedPartitions) {
+        // An error would mean a second call, but a node calls this once.
+        let _ = self.led.set(led);
+    }
+}
+
+#[async_trait]
+impl Host for ProductHost {
+    async fn open(&self, partition: PartitionId, settings: Bytes) -> io::Result<Arc<dyn StateMachine>> {
+        let store = self.store(&ClusterSettings::decode(&settings)?).await?;
+        let machine: Arc<dyn StateMachine> = Arc::new(store.open_partition(partition).await?);
+        #[cfg(feature = "planted-bugs")]
+        let machine = super::planted::machine(machine, self.environment.clock.now_ms());
+        Ok(machine)
+    }
+
+    fn starting(&self, what: &str) {
+        self.starting.waits_for(what);
+    }
+
+    fn follow_keys(&self, keys: Arc<dyn KeySource>) {
+        self.gate.follow(keys);
+    }
+
+    async fn close(&self, partition: PartitionId, settings: Bytes) -> io::Result<()> {
+        let store = self.store(&ClusterSettings::decode(&settings)?).await?;
+        Ok(store.remove_partition(partition).await?)
+    }
+
+    async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes {
+        if let Some(store) = self.store.get().filter(|_| outcomes::is_question(&request)) {
+            return outcomes::serve(store, partition, &request).await;
+        }
+        match self.led.get() {
+            Some(led) => led.serve(partition, &request).await,
+            None => hourmark_query::answer_while_starting(),
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! Builds all parts of a node from the configuration and the environment, connects them, and starts and stops them in order.
+//! No other module knows all parts.
+//!
+//! A new setting is passed to the part that needs it in this file. The functions `…_config` and `…_settings` do that for
+//! most of them. A new route needs no change here, as long as its module has what it needs.
+
+mod admin;
+mod append;
+mod apps;
+mod certificates;
+mod commands;
+mod current_settings;
+mod erasing;
+mod exposure;
+mod freshness;
+mod host;
+mod housekeeping;
+mod outcomes;
+mod partition;
+#[cfg(feature = "planted-bugs")]
+mod planted;
+mod reads;
+mod settings;
+
+pub use certificates::ReadFile;
+
+use admin::NodeSource;
+use append::ClusterAppend;
+use apps::ClusterApps;
+use certificates::Files;
+use cluster::environment::Environment;
+use cluster::tls::Tls;
+use cluster::{Cluster, log::LogConfig};
+use commands::Commands;
+use current_settings::CurrentSettings;
+use erasing::ErasureTasks;
+use exposure::Exposure;
+use futures::future::BoxFuture;
+use host::ProductHost;
+use hourmark_aggregate::Aggregation;
+use hourmark_auth::KnownApps;
+use hourmark_config::Config;
+use hourmark_ingest::Intake;
+use hourmark_metrics::{Level, Metrics};
+use hourmark_model::format::FEATURE_LEVEL;
+use hourmark_query::{LedPartitions, Query};
+use hourmark_server::access::KeyGate;
+use hourmark_server::admin::{Eraser, Starting};
+use hourmark_server::http;
+use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
+use hourmark_store::{Engine, Policy, Store};
+use partition::LedPartition;
+use reads::{ClusterPartitions, OpenReads, StoreReads};
+use settings::ClusterSettings;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The name and addresses of a node that serves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ready {
+    /// Its name.
+    pub node_name: String,
+    /// Its address for clients, `host:port`, with the real port.
+    pub http_address: String,
+    /// Its address for other nodes, `host:port`, with the real port.
+    pub cluster_address: String,
+}
+
+/// Why a node did not start, or why it stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The user has to change the configuration: for example, the directory belongs to another cluster.
+    #[error("{0}")]
+    Configuration(String),
+    /// The node cannot run: a port or the directory is in use, the disk fails, or another fatal error.
+    #[error("{0}")]
+    Failed(String),
+    /// The node was removed from its cluster. It would end again if it was started.
+    #[error("{0}")]
+    Removed(String),
+}
+
+// Exactly-once rests on this: a replica must recognise a retry of any entry that an edge may still send again.
+const _: () = assert!(hourmark_ingest::SEQUENCE_SPAN_MAX <= hourmark_store::EDGE_SPAN);
+// Apps are routed by their slot here, and partitions own slots there.
+const _: () = assert!(hourmark_model::domain::SLOTS as usize == cluster::SLOTS);
+
+/// How long requests in progress may take when the node shuts down.
+const HTTP_GRACE: Duration = Duration::from_secs(5);
+
+/// Runs a node until `shutdown` completes. Calls `ready` once the node serves.
+pub async fn run(
+    config: Config,
+    environment: Environment,
+    engine: Engine,
+    read_file: ReadFile,
+    shutdown: impl Future<Output = ()>,
+    ready: impl FnOnce(&Ready),
+) -> Result<(), Error> {
+    #[cfg(feature = "planted-bugs")]
+    let environment = planted::environment(environment);
+    tokio::pin!(shutdown);
+    let started = tokio::select! {
+        started = start(&config, &environment, engine, read_file) => started?,
+        // No clean stop is needed: nothing was acked yet, and the files on disk are valid at any time.
+        () = &mut shutdown => {
+            environment.tasks.shutdown();
+            return Ok(());
+        }
+    };
+    ready(&started.ready);
+    let outcome = tokio::select! {
+        () = shutdown => Ok(()),
+        reason = environment.tasks.failed() => match started.cluster.has_left() {
+            true => Err(Error::Removed(reason)),
+            false => Err(Error::Failed(reason)),
+        },
+    };
+    if outcome.is_ok() {
+        started.stop().await;
+    }
+    environment.tasks.shutdown();
+    outcome
+}
+
+/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run`].
+fn start<'a>(
+    config: &'a Config,
+    environment: &'a Environment,
+    engine: Engine,
+    read_file: ReadFile,
+) -> BoxFuture<'a, Result<Node, Error>> {
+    Box::pin(Node::start(config, environment, engine, read_file))
+}
+
+/// The parts of a node that serves.
+struct Node {
+    ready: Ready,
+    cluster: Cluster,
+    aggregation: Aggregation,
+    store: Store,
+    server: http::Server,
+}
+
+impl Node {
+    async fn start(
+        config: &Config,
+        environment: &Environment,
+        engine: Engine,
+        read_file: ReadFile,
+    ) -> Result<Node, Error> {
+        let metrics = Metrics::new();
+        // The HTTP server comes first: while the node starts, it answers what the node waits for.
+        let starting = Starting::default();
+        let (server, gate) = start_http(config, environment, &read_file, &starting, &metrics).await?;
+        let (_, port) = server.address().rsplit_once(':').unwrap_or_default();
+        let http_address = config.advertised_http_address(port);
+        let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
+        // The cluster opens this node's replicas. They need the store, which the host opens once the cluster's settings are known.
+        let policy = Policy { interval: config.write_out_interval, ..Policy::within(config.changed_rollups_bytes()) };
+        let host = ProductHost::new(environment.clone(), engine, policy, metrics.store.clone(), starting, gate.clone());
+        let host = Arc::new(host);
+        let cluster =
+            Cluster::start(environment.clone(), cluster_config(config, &http_address, tls), host.clone()).await;
+        let cluster = cluster.map_err(|error| start_error(config, &error))?;
+        let settings =
+            ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
+        let store = host.store_when_there_is_room(&settings).await;
+        let store = store.map_err(|error| Error::Failed(format!("opening the store: {error}")))?;
+        // From here on, partitions that this node leads are aggregated, and their logs are purged.
+        let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
+        housekeeping::start(environment, &cluster, &store, &aggregation);
+        freshness::start(environment, &cluster, &store);
+        // Reads: other nodes ask this one through the host, clients through `query`.
+        let stored: Arc<dyn hourmark_query::StoredReads> =
+            Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone() });
+        #[cfg(feature = "planted-bugs")]
+        let stored = planted::stored(stored);
+        let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
+        let lateness = Duration::from_millis(settings.lateness_ms);
+        host.answer_by(LedPartitions::new(stored.clone(), Arc::new(open), settings.sketch(), lateness));
+        let query_settings = hourmark_query::Settings {
+            sketch: settings.sketch(),
+            lateness,
+            cache_bytes_max: config.cache_bytes,
+            ..hourmark_query::Settings::default()
+        };
+        let (current, tasks) = (CurrentSettings::new(&cluster, environment), environment.tasks.clone());
+        let query = Query::new(
+            partitions(&cluster),
+            stored,
+            Arc::new(current.clone()),
+            tasks,
+            query_settings,
+            metrics.query.clone(),
+        );
+        // Writes, the operators' routes, and the switch to the routes of a node that serves.
+        let eraser = start_erasing(config, environment, &cluster, &store, current.clone());
+        let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
+        let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
+        let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
+        let source = NodeSource {
+            cluster: cluster.clone(),
+            query: query.clone(),
+            store: store.clone(),
+            settings,
+            exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
+            environment: environment.clone(),
+        };
+        let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
+        let erase = hourmark_server::admin::erase_endpoints(eraser);
+        gate.enter(&cluster);
+        server.switch(http::assemble([
+            hourmark_server::ingest::endpoints(intake),
+            hourmark_server::query::endpoints(query),
+            admin,
+            erase,
+            hourmark_server::access::endpoints(gate),
+            hourmark_server::dashboard::endpoints(),
+        ]));
+        let ready = Ready { node_name: cluster.node_name(), http_address, cluster_address: cluster.cluster_address() };
+        Ok(Node { ready, cluster, aggregation, store, server })
+    }
+
+    /// Stops taking requests, hands leaderships over, and writes the store to disk.
+    async fn stop(self) {
+        if !self.server.shutdown(HTTP_GRACE).await {
+            tracing::warn!("some requests are still in progress and are cut off");
+        }
+        self.cluster.shutdown().await;
+        self.aggregation.shutdown().await;
+        if let Err(error) = self.store.close().await {
+            tracing::warn!(%error, "the store was not written out; the log holds what is missing");
+        }
+    }
+}
+
+async fn start_http(
+    config: &Config,
+    environment: &Environment,
+    read_file: &ReadFile,
+    starting: &Starting,
+    metrics: &Metrics,
+) -> Result<(http::Server, KeyGate), Error> {
+    let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
+    let server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
+        Error::Failed(format!("listening for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
+    })?;
+    // A request that waits as long as `request_deadline` allows must not hit the HTTP server's own limit first.
+    let limits = Limits::default();
+    let request_timeout = limits.request_timeout.max(2 * config.request_deadline);
+    let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
+    let refuses_plain = tls.is_some() && !config.allow_plain_http;
+    let gate = KeyGate::new(environment, config.admin_key.as_ref(), refuses_plain, metrics.access.clone());
+    let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
+    Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
+}
+
+async fn tls(files: Option<Files>, environment: &Environment, expiry: &Level) -> Result<Option<Tls>, Error> {
+    let Some(files) = files else { return Ok(None) };
+    files.follow(environment, expiry.clone()).await.map(Some).map_err(Error::Configuration)
+}
+
+async fn start_aggregation(
+    config: &Config,
+    environment: &Environment,
+    cluster: &Cluster,
+    store: &Store,
+    settings: ClusterSettings,
+    metrics: &Metrics,
+) -> Result<Aggregation, Error> {
+    #[cfg(feature = "planted-bugs")]
+    let settings = planted::sketches(settings);
+    let lateness = Duration::from_millis(settings.lateness_ms);
+    let bounds = hourmark_aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
+        .within(config.checkpoints_bytes(), cluster.partitions().len());
+    let (found, stored, current) = (cluster.clone(), store.clone(), CurrentSettings::new(cluster, environment));
+    let find: hourmark_aggregate::FindPartition = Arc::new(move |id| {
+        let (replica, state) = (found.replica(id)?, stored.find(id)?);
+        let partition: Arc<dyn hourmark_aggregate::Partition> =
+            Arc::new(LedPartition { replica, state, settings: current.clone() });
+        #[cfg(feature = "planted-bugs")]
+        let partition = planted::partition(partition);
+        Some(partition)
+    });
+    let led = cluster.leaderships();
+    Aggregation::start(environment.clone(), bounds, metrics.aggregate.clone(), find, led)
+        .await
+        .map_err(|error| Error::Failed(format!("starting the aggregation: {error}")))
+}
+
+fn start_erasing(
+    config: &Config,
+    environment: &Environment,
+    cluster: &Cluster,
+    store: &Store,
+    settings: CurrentSettings,
+) -> Arc<dyn Eraser> {
+    let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
+    let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), settings };
+    erasing.start(environment, config.write_out_interval);
+    #[cfg(feature = "planted-bugs")]
+    let commands = planted::eraser(commands);
+    commands
+}
+
+fn cluster_config(config: &Config, http_address: &str, tls: Option<Tls>) -> cluster::Config {
+    let is_named = !config.node_name.is_empty();
+    cluster::Config {
+        build: cluster::Build { version: env!("CARGO_PKG_VERSION").to_owned(), feature_level: FEATURE_LEVEL },
+        node_name: if is_named { config.node_name.clone() } else { config.first_name() },
+        keeps_name: !is_named,
+        http_address: http_address.to_owned(),
+        cluster_address: config.cluster_addr.clone(),
+        advertised_address: Some(config.advertise_cluster_addr.clone()).filter(|address| !address.is_empty()),
+        tls,
+        join_token: config.join_token.clone(),
+        founding_wait: config.founding_wait,
+        join: config.join.clone(),
+        is_restored: config.is_restored,
+        wait_for_all: config.wait_for_all.unwrap_or_default(),
+        partitions: config.partitions,
+        replication_factor: u8::try_from(config.replication_factor).unwrap_or(u8::MAX),
+        settings: ClusterSettings::of(config).encode(),
+        replace_after: config.replace_after,
+        heartbeat_interval: config.heartbeat_interval,
+        election_timeout_min: config.election_timeout_min,
+        election_timeout_max: config.election_timeout_max,
+        log: LogConfig {
+            segment_bytes: config.segment_bytes as u64,
+            bytes_max: config.log_bytes_max as u64,
+            ..LogConfig::default()
+        },
+        store_directory: Some(hourmark_store::DIRECTORY.into()),
+        ..cluster::Config::default()
+    }
+}
+
+#[cfg(not(feature = "planted-bugs"))]
+fn append(append: ClusterAppend, _: &Environment) -> Arc<dyn hourmark_ingest::Append> {
+    Arc::new(append)
+}
+
+#[cfg(feature = "planted-bugs")]
+fn append(append: ClusterAppend, environment: &Environment) -> Arc<dyn hourmark_ingest::Append> {
+    planted::append(append, environment.tasks.clone())
+}
+
+#[cfg(not(feature = "planted-bugs"))]
+fn partitions(cluster: &Cluster) -> Arc<dyn hourmark_query::Partitions> {
+    Arc::new(ClusterPartitions(cluster.clone()))
+}
+
+#[cfg(feature = "planted-bugs")]
+fn partitions(cluster: &Cluster) -> Arc<dyn hourmark_query::Partitions> {
+    planted::leaders(ClusterPartitions(cluster.clone()))
+}
+
+fn ingest_settings(config: &Config) -> hourmark_ingest::Settings {
+    hourmark_ingest::Settings {
+        body_bytes_max: config.body_bytes_max,
+        in_flight_bytes_max: config.inflight_bytes_max as u64,
+        deadline: config.request_deadline,
+        future_max: config.max_future,
+        age_max: config.event_age_max,
+        ..hourmark_ingest::Settings::default()
+    }
+}
+
+/// Whatever the user has to change is a configuration error, everything else a failure.
+fn start_error(config: &Config, error: &cluster::Error) -> Error {
+    let mut text = error.to_string();
+    let mut source = std::error::Error::source(error);
+    while let Some(cause) = source {
+        text += &format!(": {cause}");
+        source = cause.source();
+    }
+    match error {
+        cluster::Error::InUse => {
+            let why = "is in use by another process; stop that one, or choose another --data-dir";
+            Error::Failed(format!("the data directory {} {why}", config.data_dir))
+        }
+        cluster::Error::Listen { .. } => Error::Failed(format!("{text}; choose another --cluster-addr")),
+        cluster::Error::IdentityMissing { .. } | cluster::Error::Mixed { .. } => {
+            Error::Configuration(format!("data_dir {}: {text}", config.data_dir))
+        }
+        cluster::Error::IdentityDamaged(_) => Error::Failed(format!("data_dir {}: {text}", config.data_dir)),
+        cluster::Error::Config(_)
+        | cluster::Error::OtherCluster { .. }
+        | cluster::Error::Refused(_)
+        | cluster::Error::Stale(_) => Error::Configuration(text),
+        cluster::Error::Left { .. } => Error::Removed(text),
+        _ => Error::Failed(text),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+//! Implements the partition that `aggregate` reads and checkpoints: a replica of the log with its state machine.
+
+use super::current_settings::CurrentSettings;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
+use hourmark_aggregate::ProposeError;
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
+use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use hourmark_query::Conditions as _;
+use hourmark_store::PartitionState;
+use std::io;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A partition that this node leads.
+pub struct LedPartition {
+    /// Its replica of the log.
+    pub replica: Replica,
+    /// Its state machine.
+    pub state: PartitionState,
+    /// The cluster's settings.
+    pub settings: CurrentSettings,
+}
+
+#[async_trait]
+impl hourmark_aggregate::Partition for LedPartition {
+    fn applied(&self) -> watch::Receiver<Option<Offset>> {
+        self.replica.applied()
+    }
+
+    async fn tail(&self, from: Offset, bytes_max: usize) -> io::Result<Vec<Committed>> {
+        self.replica.tail(from, bytes_max).await
+    }
+
+    fn bound_lag(&self, folded: ReaderPosition) {
+        self.replica.bound_lag(folded);
+    }
+
+    fn entry_bytes_max(&self) -> usize {
+        self.replica.payload_bytes_max()
+    }
+
+    fn check(&self, checkpoint: &Checkpoint) -> Result<(), String> {
+        self.state.check(checkpoint).map_err(|error| error.to_string())
+    }
+
+    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError> {
+        let appended = self.replica.propose(term, entry, deadline).await.map_err(|error| match error {
+            AppendError::DiskFull | AppendError::NotLeading => ProposeError::NotAppended(error.to_string()),
+            AppendError::TooLarge => ProposeError::Unfit(error.to_string()),
+            AppendError::NotAdmitted | AppendError::Unavailable | AppendError::Deadline => {
+                ProposeError::Unknown(error.to_string())
+            }
+        })?;
+        CheckpointAnswer::decode(&appended.answer).map_err(|error| ProposeError::Unknown(error.to_string()))
+    }
+
+    fn consumed(&self) -> Consumed {
+        self.state.consumed()
+    }
+
+    fn expiry(&self) -> Expiry {
+        self.state.expiry()
+    }
+
+    fn window(&self) -> Window {
+        self.settings.window()
+    }
+
+    fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {
+        Ok(self.state.reader().hours_near(app, hour)?)
+    }
+
+    fn store_may_wait(&self) -> bool {
+        self.state.reader().may_wait()
+    }
+
+    fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
+        self.state.acceptance(offset)
+    }
+}

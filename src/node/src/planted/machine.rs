@@ -1,0 +1,190 @@
+//! Planted bugs in what replicas apply.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::environment::lock;
+use cluster::planted::has;
+use cluster::{Committed, Durable, LogPosition, Payload, Snapshot, SnapshotChunks, StateMachine};
+use hourmark_model::domain::Hour;
+use hourmark_model::format::{Command, CommandEntry, Entry};
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// Adds the planted bug, if there is one here. `seed` differs between nodes.
+pub fn machine(machine: Arc<dyn StateMachine>, seed: u64) -> Arc<dyn StateMachine> {
+    match () {
+        () if has("purge-too-far") => Arc::new(PurgeTooFar { machine, applied: Mutex::default() }),
+        () if has("never-purges") => Arc::new(NeverPurges { opened: Mutex::new(machine.durable()), machine }),
+        () if has("diverging-replica") => {
+            Arc::new(Changed { machine, change: diverge, is_hit: seed.is_multiple_of(2) })
+        }
+        () if has("skips-erasure") => Arc::new(Changed { machine, change: only_count, is_hit: seed.is_multiple_of(3) }),
+        () if has("lost-quarantine") => Arc::new(Changed { machine, change: lose_quarantine, is_hit: true }),
+        () if has("early-week") => Arc::new(Changed { machine, change: early_week, is_hit: true }),
+        () if has("shifted-hour") => Arc::new(Changed { machine, change: shift_hour, is_hit: true }),
+        () => machine,
+    }
+}
+
+/// Reports everything that was applied as durable.
+struct PurgeTooFar {
+    machine: Arc<dyn StateMachine>,
+    applied: Mutex<Option<LogPosition>>,
+}
+
+#[async_trait]
+impl StateMachine for PurgeTooFar {
+    fn durable(&self) -> Durable {
+        let durable = self.machine.durable();
+        let applied = *lock(&self.applied);
+        Durable { position: durable.position.and(applied.or(durable.position)), ..durable }
+    }
+
+    fn apply(&self, entry: Committed) -> io::Result<Bytes> {
+        let position = entry.position;
+        let answer = self.machine.apply(entry)?;
+        *lock(&self.applied) = Some(position);
+        Ok(answer)
+    }
+
+    fn admits(&self, payload: &Bytes) -> bool {
+        self.machine.admits(payload)
+    }
+
+    async fn snapshot(&self) -> io::Result<Snapshot> {
+        self.machine.snapshot().await
+    }
+
+    async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
+        self.machine.install(durable, chunks).await
+    }
+}
+
+/// Reports for ever what was durable when it was opened.
+struct NeverPurges {
+    machine: Arc<dyn StateMachine>,
+    opened: Mutex<Durable>,
+}
+
+#[async_trait]
+impl StateMachine for NeverPurges {
+    fn durable(&self) -> Durable {
+        lock(&self.opened).clone()
+    }
+
+    fn apply(&self, entry: Committed) -> io::Result<Bytes> {
+        self.machine.apply(entry)
+    }
+
+    fn admits(&self, payload: &Bytes) -> bool {
+        self.machine.admits(payload)
+    }
+
+    async fn snapshot(&self) -> io::Result<Snapshot> {
+        self.machine.snapshot().await
+    }
+
+    async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
+        self.machine.install(durable, chunks).await?;
+        *lock(&self.opened) = self.machine.durable();
+        Ok(())
+    }
+}
+
+/// Applies other entries than the log holds.
+struct Changed {
+    machine: Arc<dyn StateMachine>,
+    change: fn(Entry) -> Entry,
+    is_hit: bool,
+}
+
+#[async_trait]
+impl StateMachine for Changed {
+    fn durable(&self) -> Durable {
+        self.machine.durable()
+    }
+
+    fn apply(&self, mut entry: Committed) -> io::Result<Bytes> {
+        if let Payload::Data(payload) = &entry.payload
+            && self.is_hit
+            && let Ok(decoded) = Entry::decode(payload)
+        {
+            entry.payload = Payload::Data((self.change)(decoded).encode());
+        }
+        self.machine.apply(entry)
+    }
+
+    fn admits(&self, payload: &Bytes) -> bool {
+        self.machine.admits(payload)
+    }
+
+    async fn snapshot(&self) -> io::Result<Snapshot> {
+        self.machine.snapshot().await
+    }
+
+    async fn install(&self, durable: Durable, chunks: Box<dyn SnapshotChunks>) -> io::Result<()> {
+        self.machine.install(durable, chunks).await
+    }
+}
+
+/// The event time that checkpoints carry is a millisecond later than on other nodes.
+fn diverge(entry: Entry) -> Entry {
+    match entry {
+        Entry::Checkpoint(checkpoint) => Entry::Checkpoint(hourmark_model::format::Checkpoint {
+            watermark_ms: checkpoint.watermark_ms + 1,
+            ..checkpoint
+        }),
+        other => other,
+    }
+}
+
+fn lose_quarantine(entry: Entry) -> Entry {
+    match entry {
+        Entry::Checkpoint(checkpoint) => {
+            Entry::Checkpoint(hourmark_model::format::Checkpoint { quarantined: Vec::new(), ..checkpoint })
+        }
+        other => other,
+    }
+}
+
+/// Moves the first hour of each week to the hour before, unless the checkpoint has that one, too. (Weeks begin on Thursdays,
+/// like the epoch.)
+fn early_week(entry: Entry) -> Entry {
+    match entry {
+        Entry::Checkpoint(mut checkpoint) => {
+            let mut before = None;
+            for (app, hour, _) in &mut checkpoint.deltas {
+                let earlier = Hour(hour.0.saturating_sub(1));
+                if hour.0.is_multiple_of(168) && before != Some((app.clone(), earlier)) {
+                    *hour = earlier;
+                }
+                before = Some((app.clone(), *hour));
+            }
+            Entry::Checkpoint(checkpoint)
+        }
+        other => other,
+    }
+}
+
+/// Moves the last rollup of every eleventh checkpoint to the next hour.
+fn shift_hour(entry: Entry) -> Entry {
+    match entry {
+        Entry::Checkpoint(mut checkpoint) if checkpoint.through.is_multiple_of(11) => {
+            if let Some((_, hour, _)) = checkpoint.deltas.last_mut() {
+                hour.0 += 1;
+            }
+            Entry::Checkpoint(checkpoint)
+        }
+        other => other,
+    }
+}
+
+/// Counts what it should erase.
+fn only_count(entry: Entry) -> Entry {
+    match entry {
+        Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) }) => {
+            Entry::Command(CommandEntry { envelope, command: Command::Count(selection) })
+        }
+        other => other,
+    }
+}

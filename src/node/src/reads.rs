@@ -1,0 +1,165 @@
+//! Implements the partitions, leaders and stored rollups that `query` reads.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::environment::Tasks;
+use cluster::{Cluster, Offset, PartitionId, Target};
+use hourmark_aggregate::Aggregation;
+use hourmark_model::domain::Hour;
+use hourmark_model::format::{
+    AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours, StoredScan,
+    StoredSummary,
+};
+use hourmark_query::{AskError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
+use hourmark_store::{PartitionState, Store};
+use std::ops::Range;
+use tokio::time::{Instant, timeout_at};
+
+/// Finds partitions and their leaders through the cluster.
+pub struct ClusterPartitions(pub Cluster);
+
+#[async_trait]
+impl Partitions for ClusterPartitions {
+    fn all(&self) -> Vec<PartitionId> {
+        self.0.partitions()
+    }
+
+    fn of_slot(&self, slot: u16) -> PartitionId {
+        self.0.slots()[usize::from(slot)]
+    }
+
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError> {
+        let answer = self.0.call(partition, Target::Leader, request, deadline).await;
+        answer.map_err(|error| AskError(error.to_string()))
+    }
+}
+
+/// Reads the aggregator's open windows after a read barrier, which only a leader can pass.
+pub struct OpenReads {
+    /// Has the replicas, which pass read barriers.
+    pub cluster: Cluster,
+    /// Has the open windows.
+    pub aggregation: Aggregation,
+    /// Knows how many events are not aggregated yet.
+    pub store: Store,
+}
+
+#[async_trait]
+impl LeaderReads for OpenReads {
+    async fn open_windows(
+        &self,
+        partition: PartitionId,
+        selection: OpenSelection,
+        deadline: Instant,
+    ) -> Result<OpenWindows, ReadError> {
+        let replica = self.cluster.replica(partition).ok_or(ReadError::NoReplica)?;
+        let barrier = barrier(&replica, deadline).await.map_err(|error| match error {
+            cluster::ReadError::NotLeader => ReadError::NotLeader,
+            error => ReadError::Unavailable(error.to_string()),
+        })?;
+        let windows = self.aggregation.open_windows(partition, Some(barrier), selection, deadline).await;
+        windows.map_err(|error| match error {
+            hourmark_aggregate::ReadError::Behind(time) => {
+                let events = self.store.find(partition).map_or(0, |state| state.figures().lag_events);
+                ReadError::behind(partition, events, time)
+            }
+            error => ReadError::Unavailable(error.to_string()),
+        })
+    }
+}
+
+/// The offset up to which an answer must include all events.
+async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
+    if cluster::planted::has("no-read-barrier") {
+        return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
+    }
+    replica.read_barrier(deadline).await
+}
+
+/// Reads this node's stored rollups.
+pub struct StoreReads {
+    /// The store.
+    pub store: Store,
+    /// Runs reads of ranges, which may block for long.
+    pub tasks: Tasks,
+}
+
+impl StoreReads {
+    fn find(&self, partition: PartitionId) -> Result<PartitionState, ReadError> {
+        // Without its state yet, a replica would answer that there are no events.
+        let has_state = |state: &PartitionState| state.applied().is_some();
+        self.store.find(partition).filter(has_state).ok_or(ReadError::NoReplica)
+    }
+}
+
+#[async_trait]
+impl StoredReads for StoreReads {
+    async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
+        let reader = self.find(partition)?.reader();
+        let HourSelection { app, hours, hours_max } = selection.clone();
+        let is_one_hour = is_one_hour(&hours);
+        // Only a range may read many rows from disk.
+        let is_quick = is_one_hour && !reader.may_wait();
+        let read = move || {
+            if is_one_hour && let (at, Some(row)) = reader.get(&app, hours.start)? {
+                return Ok(StoredHours { at, rows: vec![(hours.start, row)], has_more: false, is_known: true });
+            }
+            reader.range(&app, hours, hours_max)
+        };
+        let page = if is_quick { read() } else { self.tasks.blocking(read).await };
+        page.map_err(|error| failed(&error))
+    }
+
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
+        if is_one_hour(&selection.hours) {
+            let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
+            let rollup = rows.first().map(|(_, row)| row.rollup.clone()).unwrap_or_default();
+            let hours = rows.into_iter().map(|(hour, _)| hour).collect();
+            return Ok(StoredSummary { at, hours, rollup, has_more, is_known });
+        }
+        let reader = self.find(partition)?.reader();
+        let HourSelection { app, hours, hours_max } = selection.clone();
+        let page = self.tasks.blocking(move || reader.summary(&app, hours, hours_max)).await;
+        page.map_err(|error| failed(&error))
+    }
+
+    async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
+        let reader = self.find(partition)?.reader();
+        let AppSelection { prefix, after, apps_max } = selection.clone();
+        let page = self.tasks.blocking(move || reader.apps(&prefix, after.as_deref(), apps_max)).await;
+        page.map_err(|error| failed(&error))
+    }
+
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+        let (reader, selection) = (self.find(partition)?.reader(), selection.clone());
+        self.tasks.blocking(move || reader.scan(&selection)).await.map_err(|error| failed(&error))
+    }
+
+    async fn wait_consumed(
+        &self,
+        partition: PartitionId,
+        offset: Offset,
+        deadline: Instant,
+    ) -> Result<bool, ReadError> {
+        let mut consumed = self.store.find(partition).ok_or(ReadError::NoReplica)?.watch_consumed();
+        let reached = consumed.wait_for(|consumed| consumed.through >= Some(offset));
+        Ok(timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok()))
+    }
+
+    fn progress(&self, partition: PartitionId) -> Option<Progress> {
+        let figures = self.store.find(partition)?.figures();
+        Some(Progress { consumed: figures.consumed, lag_events: figures.lag_events })
+    }
+}
+
+/// A single hour is looked up by its key, which does not block if the row is in memory.
+fn is_one_hour(hours: &Range<Hour>) -> bool {
+    hours.end.0.saturating_sub(hours.start.0) == 1
+}
+
+fn failed(error: &hourmark_store::Error) -> ReadError {
+    match error {
+        hourmark_store::Error::Closed => ReadError::NoReplica,
+        error => ReadError::Failed(error.to_string()),
+    }
+}

@@ -1,0 +1,64 @@
+//! Settings that are fixed when a cluster is created and are the same on all its nodes.
+
+use bytes::Bytes;
+use hourmark_config::Config;
+use hourmark_model::domain::SketchConfig;
+use serde::{Deserialize, Serialize};
+use std::io;
+
+/// The settings that the product adds to those of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct ClusterSettings {
+    /// Limit for the relative error of quantiles.
+    pub relative_accuracy: f64,
+    /// How long an hour stays open after its end, in ms of event time.
+    pub lateness_ms: u64,
+}
+
+/// Version of the encoding: a version byte, then the settings in postcard.
+const VERSION: u8 = 1;
+
+impl ClusterSettings {
+    /// The settings of a cluster that a node with this configuration creates.
+    pub fn of(config: &Config) -> ClusterSettings {
+        let lateness_ms = u64::try_from(config.lateness.as_millis()).unwrap_or(u64::MAX);
+        ClusterSettings { relative_accuracy: config.relative_accuracy, lateness_ms }
+    }
+
+    /// Encodes the settings.
+    pub fn encode(&self) -> Bytes {
+        postcard::to_extend(self, vec![VERSION]).expect("a Vec takes any number of bytes").into()
+    }
+
+    /// Decodes the settings.
+    pub fn decode(bytes: &[u8]) -> io::Result<ClusterSettings> {
+        let refused =
+            || io::Error::new(io::ErrorKind::InvalidData, "cluster settings of a version this build does not know");
+        let (version, rest) = bytes.split_first().ok_or_else(refused)?;
+        let settings: ClusterSettings = postcard::from_bytes(rest).map_err(|_| refused())?;
+        let is_known = *version == VERSION && SketchConfig::new(settings.relative_accuracy).is_some();
+        is_known.then_some(settings).ok_or_else(refused)
+    }
+
+    /// The sketch's parameters for this accuracy.
+    pub fn sketch(&self) -> SketchConfig {
+        SketchConfig::new(self.relative_accuracy).expect("decode and configuration let only allowed accuracies through")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn layout_never_changes() {
+        let settings = ClusterSettings { relative_accuracy: 0.01, lateness_ms: 3_600_000 };
+        hourmark_model::format::golden::check("cluster-settings-v1", &settings.encode());
+        assert_eq!(
+            ClusterSettings::decode(&hourmark_model::format::golden::read("cluster-settings-v1")).unwrap(),
+            settings
+        );
+        assert!(ClusterSettings::decode(&[2, 0]).is_err());
+        assert!(ClusterSettings::decode(&[]).is_err());
+    }
+}

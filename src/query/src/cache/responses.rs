@@ -1,0 +1,194 @@
+//! Caches serialized answers for hours that are asked for often.
+//!
+//! As with the rollups of [`super::rollups`], a cached answer is never assumed to be current: the caller has just read the
+//! hour's version, and gets an answer only if it is of that version. What the cache saves is estimating quantiles and writing
+//! JSON.
+
+use crate::state::Version;
+use bytes::Bytes;
+use cluster_base::environment::lock;
+use hourmark_model::domain::{AppId, Hour};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+use xxhash_rust::xxh3::xxh3_128;
+
+/// An answer in JSON with its `ETag`. `as_of` is not in it yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SerializedAnswer {
+    /// A JSON object with at least one field.
+    body: Bytes,
+    /// The `ETag`, quotes included: a hash of `body`.
+    tag: Bytes,
+    /// The same hash as a weak `ETag`.
+    weak_tag: Bytes,
+}
+
+impl SerializedAnswer {
+    /// Serializes an answer, which must be an object with at least one field.
+    pub fn of(answer: &impl Serialize) -> SerializedAnswer {
+        let body = json(answer);
+        let hash = xxh3_128(&body);
+        SerializedAnswer::new(body, hash)
+    }
+
+    /// An answer that was serialized elsewhere. `hash`: XXH3-128 of `body`.
+    pub fn new(body: Vec<u8>, hash: u128) -> SerializedAnswer {
+        let tag = format!("\"{hash:032x}\"");
+        SerializedAnswer { body: body.into(), weak_tag: format!("W/{tag}").into(), tag: tag.into() }
+    }
+
+    /// The answer's bytes.
+    pub fn body(&self) -> Bytes {
+        self.body.clone()
+    }
+
+    /// The answer's bytes with `as_of` as the last field. A page is large, so its bytes are copied only if they are shared.
+    pub fn body_with(self, as_of: &impl Serialize) -> Bytes {
+        // The object without its closing brace.
+        let open_bytes = self.body.len() - 1;
+        let end = [br#","as_of":"#, &json(as_of)[..], b"}"];
+        match self.body.try_into_mut() {
+            Ok(mut body) => {
+                body.truncate(open_bytes);
+                end.iter().for_each(|piece| body.extend_from_slice(piece));
+                body.freeze()
+            }
+            Err(body) => [&body[..open_bytes], end[0], end[1], end[2]].concat().into(),
+        }
+    }
+
+    /// The `ETag` of the answer without `as_of`: hexadecimal digits in quotes.
+    pub fn tag(&self) -> &Bytes {
+        &self.tag
+    }
+
+    /// The `ETag` of the answer with `as_of`. It is weak, because it does not cover `as_of`.
+    pub fn weak_tag(&self) -> &Bytes {
+        &self.weak_tag
+    }
+}
+
+fn json(answer: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(answer).expect("texts and finite numbers always serialize")
+}
+
+/// Appends a part of an answer to `body`.
+pub fn write_json(body: &mut Vec<u8>, part: &(impl Serialize + ?Sized)) {
+    serde_json::to_writer(body, part).expect("texts and finite numbers always serialize");
+}
+
+/// What a cached answer was asked for.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HourKey {
+    /// The app.
+    pub app: AppId,
+    /// The hour.
+    pub hour: Hour,
+    /// The parameter `q` as the client wrote it.
+    pub quantiles: Option<String>,
+}
+
+/// A cache of bounded size in two halves. New answers go to the newer half. When that is full, the older half is dropped and the
+/// newer one takes its place. So nothing has to be noted when an answer is read.
+pub struct AnswerCache {
+    halves: Mutex<Halves>,
+    bytes_max: usize,
+}
+
+#[derive(Default)]
+struct Halves {
+    newer: BTreeMap<HourKey, (Version, SerializedAnswer)>,
+    newer_bytes: usize,
+    older: BTreeMap<HourKey, (Version, SerializedAnswer)>,
+}
+
+/// Bytes of an entry besides the answer's body and the texts of its key.
+const ENTRY_BYTES: usize = 300;
+
+impl AnswerCache {
+    /// An empty cache of at most about `bytes_max` bytes.
+    pub fn new(bytes_max: usize) -> AnswerCache {
+        AnswerCache { halves: Mutex::default(), bytes_max }
+    }
+
+    /// The cached answer, if it is of this version.
+    pub fn get(&self, key: &HourKey, version: Version) -> Option<SerializedAnswer> {
+        let halves = self.lock();
+        let (cached, answer) = halves.newer.get(key).or_else(|| halves.older.get(key))?;
+        (*cached == version).then(|| answer.clone())
+    }
+
+    /// Caches an answer.
+    pub fn put(&self, key: HourKey, version: Version, answer: &SerializedAnswer) {
+        let texts = key.app.as_str().len() + key.quantiles.as_ref().map_or(0, String::len);
+        let bytes = answer.body.len() + texts + ENTRY_BYTES;
+        if bytes > self.bytes_max / 2 {
+            return;
+        }
+        let mut halves = self.lock();
+        if halves.newer_bytes + bytes > self.bytes_max / 2 {
+            halves.older = std::mem::take(&mut halves.newer);
+            halves.newer_bytes = 0;
+        }
+        if halves.newer.insert(key, (version, answer.clone())).is_none() {
+            halves.newer_bytes += bytes;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Halves> {
+        lock(&self.halves)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::HourState;
+    use serde_json::json;
+
+    fn key(hour: u32) -> HourKey {
+        HourKey { app: AppId::new("a").unwrap(), hour: Hour(hour), quantiles: None }
+    }
+
+    fn version(revision: u64) -> Version {
+        Version { revision, count: 1, late: 0, state: HourState::Sealed }
+    }
+
+    #[test]
+    fn as_of_is_the_last_field_and_not_in_the_tag() {
+        let answer = SerializedAnswer::of(&json!({"count": 1}));
+        assert_eq!(answer.body(), r#"{"count":1}"#);
+        for answer in [answer.clone(), answer.clone(), SerializedAnswer::of(&json!({"count": 1}))] {
+            assert_eq!(answer.body_with(&json!({"offset": 3})), r#"{"count":1,"as_of":{"offset":3}}"#);
+        }
+        assert_eq!(answer.tag(), SerializedAnswer::of(&json!({"count": 1})).tag());
+        assert_ne!(answer.tag(), SerializedAnswer::of(&json!({"count": 2})).tag());
+    }
+
+    #[test]
+    fn only_an_answer_of_the_same_version_and_question_is_used() {
+        let (cache, answer) = (AnswerCache::new(1 << 20), SerializedAnswer::of(&json!({"count": 1})));
+        cache.put(key(1), version(1), &answer);
+        assert_eq!(cache.get(&key(1), version(1)), Some(answer.clone()));
+        assert_eq!(cache.get(&key(1), version(2)), None);
+        assert_eq!(cache.get(&key(2), version(1)), None);
+        let other = HourKey { quantiles: Some("0.9".into()), ..key(1) };
+        assert_eq!(cache.get(&other, version(1)), None);
+        cache.put(key(1), version(2), &answer);
+        assert_eq!(cache.get(&key(1), version(1)), None);
+    }
+
+    #[test]
+    fn answers_beyond_the_bound_are_dropped_oldest_first() {
+        let answer = SerializedAnswer::of(&json!({"count": 1}));
+        let bytes = answer.body().len() + 1 + ENTRY_BYTES;
+        let cache = AnswerCache::new(2 * 3 * bytes);
+        (0..7).for_each(|hour| cache.put(key(hour), version(1), &answer));
+        let cached: Vec<_> = (0..7).filter(|hour| cache.get(&key(*hour), version(1)).is_some()).collect();
+        assert_eq!(cached, [3, 4, 5, 6]);
+        let none = AnswerCache::new(0);
+        none.put(key(0), version(1), &answer);
+        assert_eq!(none.get(&key(0), version(1)), None);
+    }
+}

@@ -1,0 +1,70 @@
+//! Why a question has no answer.
+
+use crate::promql::Refusal;
+use crate::read::replica::ReadError;
+use crate::response::AsOf;
+use std::time::Duration;
+
+/// Why a question has no answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The app has no events in the hour or range.
+    #[error("the app has no events there")]
+    NoEvents {
+        /// Whether it has any in other hours.
+        is_known: bool,
+        /// How far this node's replica was, if that was read.
+        as_of: Option<AsOf>,
+    },
+    /// The range has more hours with events than one summary may cover.
+    #[error("the range holds more than {0} hours with events")]
+    TooManyHours(u64),
+    /// A period of a scan begins or ends within an hour that has no quarters.
+    #[error("an hour of the range has no quarters")]
+    Undivided,
+    /// A parameter does not fit the windows that the question is answered in.
+    #[error(transparent)]
+    InvalidParameter(#[from] InvalidParameter),
+    /// A PromQL query is invalid, or exceeds a limit.
+    #[error(transparent)]
+    Promql(#[from] Refusal),
+    /// The query did not finish within this time.
+    #[error("this takes more than {} s: ask for fewer apps or a shorter range", .0.as_secs())]
+    TimedOut(Duration),
+    /// Temporary: the same question may be answered later.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A replica is damaged, or its answer makes no sense.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Error {
+        match error {
+            ReadError::Failed(reason) => Error::Failed(reason),
+            ReadError::NoReplica => {
+                let advice = "ask another node, or with the default consistency";
+                Error::Unavailable(format!("this node holds no replica of the partition; {advice}"))
+            }
+            other => Error::Unavailable(other.to_string()),
+        }
+    }
+}
+
+/// A query parameter has a value that cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("parameter {name}: {reason}")]
+pub struct InvalidParameter {
+    /// The name of the parameter.
+    pub name: &'static str,
+    /// What is wrong with its value.
+    pub reason: String,
+}
+
+impl InvalidParameter {
+    /// Reports that the parameter `name` is invalid for `reason`.
+    pub fn new(name: &'static str, reason: impl std::fmt::Display) -> InvalidParameter {
+        InvalidParameter { name, reason: reason.to_string() }
+    }
+}

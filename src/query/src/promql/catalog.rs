@@ -1,0 +1,117 @@
+//! The metrics, and which figure of a rollup each of their series is.
+
+use super::series::{LIMIT, Labels, NAME, QUANTILE};
+use hourmark_model::domain::{Figure, Quantile, Rollup, SketchConfig};
+
+/// All response times of a window, as if they were a native histogram. It has no samples of its own, and only stands in `histogram_*`.
+pub const DISTRIBUTION: &str = "hourmark_response_time_seconds";
+
+/// A metric.
+#[derive(Debug)]
+pub struct Metric {
+    /// Its name.
+    pub name: &'static str,
+    /// What it is.
+    pub help: &'static str,
+    /// The label that chooses among its figures, and the values that are there without being asked for.
+    pub choice: Option<(&'static str, &'static [&'static str])>,
+    /// Its figure for the number in that label, if there is one for it.
+    figure: fn(f64) -> Option<Figure>,
+}
+
+const LIMITS: &[&str] = &["0.1", "0.3", "1"];
+
+/// All metrics with samples.
+pub static METRICS: [Metric; 8] = [
+    Metric {
+        name: "hourmark_apdex_ratio",
+        help: "Apdex of the window for a target of `limit` seconds.",
+        choice: Some((LIMIT, LIMITS)),
+        figure: |seconds| ns(seconds).map(Figure::Apdex),
+    },
+    Metric {
+        name: "hourmark_response_time_average_seconds",
+        help: "Average response time of the window.",
+        choice: None,
+        figure: |_| Some(Figure::Average),
+    },
+    Metric {
+        name: "hourmark_response_time_max_seconds",
+        help: "Longest response time of the window.",
+        choice: None,
+        figure: |_| Quantile::new(1.0).map(Figure::Quantile),
+    },
+    Metric {
+        name: "hourmark_response_time_min_seconds",
+        help: "Shortest response time of the window.",
+        choice: None,
+        figure: |_| Quantile::new(0.0).map(Figure::Quantile),
+    },
+    Metric {
+        name: "hourmark_response_time_quantile_seconds",
+        help: "Quantiles of the response times of the window.",
+        choice: Some((QUANTILE, &["0.5", "0.9", "0.95", "0.99"])),
+        figure: |quantile| Quantile::new(quantile).map(Figure::Quantile),
+    },
+    Metric {
+        name: "hourmark_response_time_sum_seconds",
+        help: "Sum of the response times of the window.",
+        choice: None,
+        figure: |_| Some(Figure::Sum),
+    },
+    Metric { name: "hourmark_responses", help: "Events of the window.", choice: None, figure: |_| Some(Figure::Count) },
+    Metric {
+        name: "hourmark_responses_below_ratio",
+        help: "Share of the events of the window that took less than `limit` seconds.",
+        choice: Some((LIMIT, LIMITS)),
+        figure: |seconds| ns(seconds).map(Figure::Below),
+    },
+];
+
+/// A response time in ns, if it is one. Infinity is longer than any.
+pub fn ns(seconds: f64) -> Option<u64> {
+    (seconds >= 0.0).then(|| (seconds * 1e9).round() as u64)
+}
+
+/// A series that each app has.
+#[derive(Debug, Clone)]
+pub struct Kind {
+    /// Its labels, but for the app.
+    pub labels: Labels,
+    /// What its samples are.
+    pub figure: Figure,
+}
+
+impl Metric {
+    /// Its series for this value of the label of its choice, if that is a number that fits.
+    pub fn kind(&self, value: &str) -> Option<Kind> {
+        let labels = Labels::default().with(NAME, self.name);
+        Some(match self.choice {
+            Some((label, _)) => Kind { labels: labels.with(label, value), figure: (self.figure)(value.parse().ok()?)? },
+            None => Kind { labels, figure: (self.figure)(0.0)? },
+        })
+    }
+
+    /// The values of the label of its choice that are there without being asked for.
+    pub fn usual(&self) -> &'static [&'static str] {
+        self.choice.map_or(&[""], |(_, values)| values)
+    }
+
+    /// Its type. Prometheus reserves the label `quantile` for summaries.
+    pub fn type_name(&self) -> &'static str {
+        if matches!(self.choice, Some((QUANTILE, _))) { "summary" } else { "gauge" }
+    }
+}
+
+impl Kind {
+    /// Its sample in a rollup. Times are in seconds, as Prometheus wants them.
+    pub fn of(&self, rollup: &Rollup, sketch: &SketchConfig) -> f64 {
+        let value = self.figure.of(rollup, sketch).value;
+        if matches!(self.figure, Figure::Sum | Figure::Average | Figure::Quantile(_)) { value / 1e3 } else { value }
+    }
+
+    /// Whether the figure of merged rollups is the sum of their figures.
+    pub fn adds_up(&self) -> bool {
+        matches!(self.figure, Figure::Count | Figure::Sum)
+    }
+}

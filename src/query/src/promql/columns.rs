@@ -1,0 +1,148 @@
+//! Which windows a query reads at which of its steps.
+
+use super::limits::{Refusal, STEPS_MAX, bad};
+use super::plan::{Moment, Plan, Read, Yields};
+use crate::scan::PERIODS_MAX;
+use hourmark_model::domain::{EventTime, Quarter, Window};
+use hourmark_model::format::Periods;
+use promql_parser::util::display_duration;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The moments that a query is asked for, in ms since the epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Steps {
+    start: i64,
+    end: i64,
+    step: i64,
+}
+
+/// The steps of a query, with those joined that must have the same values.
+#[derive(Debug)]
+pub struct Columns {
+    asked: Steps,
+    window: Window,
+    /// The first moment of each column.
+    pub(super) times: Vec<i64>,
+    /// The moments of the answer, each with its column.
+    pub(super) steps: Vec<(i64, usize)>,
+}
+
+impl Steps {
+    /// One moment.
+    pub fn instant(time: i64) -> Steps {
+        Steps { start: time, end: time, step: 1 }
+    }
+
+    /// From `start` up to and including `end`.
+    pub fn range(start: i64, end: i64, step: i64) -> Result<Steps, Refusal> {
+        match () {
+            () if end < start => bad("end must not be before start"),
+            () if step <= 0 => bad("step must be a millisecond or more"),
+            () if (end - start) / step > STEPS_MAX => {
+                bad(format!("a range has at most {STEPS_MAX} steps: ask with a longer step"))
+            }
+            () => Ok(Steps { start, end, step }),
+        }
+    }
+}
+
+impl Columns {
+    /// Those of a plan.
+    pub fn new(plan: &Plan, asked: Steps, window: Window) -> Result<Columns, Refusal> {
+        let mut columns = Columns { asked, window, times: Vec::new(), steps: Vec::new() };
+        if let Yields::Windows(range_ms) = plan.yields {
+            return columns.of_windows(&plan.reads[0], range_ms);
+        }
+        for time in (0..=(asked.end - asked.start) / asked.step).map(|step| asked.start + step * asked.step) {
+            let is_like =
+                |last: &i64| plan.reads.iter().all(|read| columns.last(read, *last) == columns.last(read, time));
+            if plan.tells_time || !columns.times.last().is_some_and(is_like) {
+                columns.times.push(time);
+            }
+            columns.steps.push((time, columns.times.len() - 1));
+        }
+        Ok(columns)
+    }
+
+    /// A column for each window of a range, whose sample has the time at which the window begins.
+    fn of_windows(mut self, read: &Read, range_ms: i64) -> Result<Columns, Refusal> {
+        if read.moment != Moment::Step {
+            return bad("@ is not supported on a range that stands alone: give the parameter time");
+        }
+        let (last, count) = (self.last(read, self.asked.start), self.count(range_ms));
+        if count > PERIODS_MAX as i64 {
+            return Err(too_many_windows());
+        }
+        let window_ms = self.window_ms();
+        let starts = (last + 1 - count..=last).map(|window| window * window_ms);
+        self.times = starts.clone().map(|start| start + read.offset_ms).collect();
+        self.steps = starts.zip(0..).collect();
+        Ok(self)
+    }
+
+    fn window_ms(&self) -> i64 {
+        self.window.ms() as i64
+    }
+
+    /// The number of the last window that a read has at a step.
+    fn last(&self, read: &Read, step: i64) -> i64 {
+        let time = match read.moment {
+            Moment::Step => step,
+            Moment::Start => self.asked.start,
+            Moment::End => self.asked.end,
+            Moment::At(time) => time,
+        };
+        (time - read.offset_ms).div_euclid(self.window_ms())
+    }
+
+    /// The windows of a range: as many as cover its length.
+    fn count(&self, range_ms: i64) -> i64 {
+        ((range_ms + self.window_ms() - 1) / self.window_ms()).max(1)
+    }
+
+    /// What to say if ranges are read longer than they are written.
+    pub(super) fn warnings(&self, plan: &Plan) -> impl Iterator<Item = String> {
+        let alone = if let Yields::Windows(range_ms) = plan.yields { Some(range_ms) } else { None };
+        let ranges = plan.reads.iter().map(|read| read.range_ms).chain(alone);
+        let text = |ms: i64| display_duration(&Duration::from_millis(ms.unsigned_abs()));
+        ranges.filter(|range_ms| range_ms % self.window_ms() != 0).map(move |range_ms| {
+            let (written, read) = (text(range_ms), text(self.count(range_ms) * self.window_ms()));
+            format!("windows are {} long, so [{written}] was read as [{read}]", self.window)
+        })
+    }
+
+    /// The periods to scan for a read, and the places of those that each column is made of.
+    ///
+    /// They do not overlap, even where the ranges of columns do: a page of a scan would grow by the number of overlaps.
+    pub(super) fn periods(&self, read: &Read) -> Result<(Periods, Vec<Range<usize>>), Refusal> {
+        let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / self.window_ms());
+        let ends = self.times.iter().map(|time| self.last(read, *time) + 1);
+        let ranges: Vec<_> = ends.map(|end| possible(end - self.count(read.range_ms))..possible(end)).collect();
+        let mut borders: Vec<_> = ranges.iter().flat_map(|range| [range.start, range.end]).collect();
+        borders.sort_unstable();
+        borders.dedup();
+        let is_wanted = |start: i64| {
+            ranges.get(ranges.partition_point(|range| range.end <= start)).is_some_and(|range| range.start <= start)
+        };
+        let pieces = borders.windows(2).filter(|pair| is_wanted(pair[0])).flat_map(|pair| {
+            let length = if read.over_time.is_some() { 1 } else { pair[1] - pair[0] };
+            (pair[0]..pair[1]).step_by(length as usize).map(move |start| start..start + length)
+        });
+        let pieces: Vec<_> = pieces.take(PERIODS_MAX + 1).collect();
+        if pieces.len() > PERIODS_MAX {
+            return Err(too_many_windows());
+        }
+        let place = |window: i64| pieces.partition_point(|piece| piece.start < window);
+        let quarter = |window: i64| Quarter::at(EventTime(window.unsigned_abs() * self.window.ms()));
+        let periods = pieces.iter().map(|piece| quarter(piece.start)..quarter(piece.end)).collect();
+        Ok((Periods(periods), ranges.iter().map(|range| place(range.start)..place(range.end)).collect()))
+    }
+}
+
+fn too_many_windows() -> Refusal {
+    Refusal::Execution(format!(
+        "a selector tells at most {PERIODS_MAX} windows apart: ask for a shorter range or a longer step, or merge \
+         windows with sum_over_time"
+    ))
+}

@@ -1,0 +1,86 @@
+//! What one query may take, and why it is refused. `docs/grafana.md` names these numbers.
+
+/// Bytes of a query.
+pub const QUERY_BYTES_MAX: usize = 16 * 1024;
+
+/// Operators and opening parentheses of a query. This bounds the depth of its tree, which is cloned, walked and dropped by recursion.
+pub const OPERATORS_MAX: usize = 128;
+
+/// Selectors of a query, each of which is a scan; and its regular expressions, each of which may compile to 10 MB.
+pub const SELECTORS_MAX: usize = 16;
+
+/// Steps of a range, as in Prometheus.
+pub const STEPS_MAX: i64 = 11_000;
+
+/// Times and durations stay below this, so that their sums cannot overflow: some 30,000 years.
+pub const TIME_MS_MAX: i64 = 1_000_000_000_000_000;
+
+/// Series that the selectors of a query hold: two figures of 100,000 apps, some 35 MB.
+const SERIES_MAX: usize = 250_000;
+
+/// Series times columns that they hold, with 16 bytes each.
+const SAMPLES_MAX: usize = 2_000_000;
+
+/// Samples that a query looks at: about a second of computing.
+const WORK_MAX: usize = 100_000_000;
+
+/// Bytes of an answer.
+pub const ANSWER_BYTES_MAX: usize = 32 << 20;
+
+/// Series or values of a label in a list.
+pub const LISTED_MAX: usize = 100_000;
+
+/// Why a query has no answer, in the two kinds that Prometheus has for it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// It is wrong, or not supported, whatever the data.
+    #[error("{0}")]
+    BadData(String),
+    /// It fails on this data.
+    #[error("{0}")]
+    Execution(String),
+}
+
+/// Refuses a query whatever the data.
+pub fn bad<T>(why: impl Into<String>) -> Result<T, Refusal> {
+    Err(Refusal::BadData(why.into()))
+}
+
+/// Refuses a query that takes more than `limit` of `what`.
+pub fn too_much(limit: usize, what: &str) -> Refusal {
+    Refusal::Execution(format!(
+        "this takes more than {limit} {what}: select fewer apps by app_id, put topk(10, ...) right around the selector, \
+         or ask for a shorter range or a longer step"
+    ))
+}
+
+/// What a query has taken so far.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Budget {
+    series: usize,
+    work: usize,
+}
+
+impl Budget {
+    /// Whether there is room for so many more series.
+    pub fn check(&self, series: usize, columns: usize) -> Result<(), Refusal> {
+        match self.series + series {
+            all if all > SERIES_MAX => Err(too_much(SERIES_MAX, "series")),
+            all if all * columns > SAMPLES_MAX => Err(too_much(SAMPLES_MAX, "samples")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Counts series that stay until the query ends.
+    pub fn hold(&mut self, series: usize, columns: usize) -> Result<(), Refusal> {
+        self.check(series, columns)?;
+        self.series += series;
+        Ok(())
+    }
+
+    /// Counts samples that are about to be looked at.
+    pub fn work(&mut self, samples: usize) -> Result<(), Refusal> {
+        self.work += samples;
+        if self.work > WORK_MAX { Err(too_much(WORK_MAX, "steps of computing")) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,249 @@
+//! Turns the parser's tree into a plan, and refuses what is not supported with what to write instead.
+
+mod functions;
+
+use super::aggregation::{Aggregation, Order, Outcome, Reduce};
+use super::catalog::{DISTRIBUTION, Kind, METRICS};
+use super::limits::{Refusal, SELECTORS_MAX, TIME_MS_MAX, bad};
+use super::operator::{Operator, Pairing, SetOperator};
+use super::plan::{Moment, Node, Plan, Read, Yields};
+use super::selector::Selector;
+use super::series::{APP, Labels, Names};
+use super::syntax;
+use hourmark_model::domain::Figure;
+use promql_parser::parser::value::ValueType;
+use promql_parser::parser::{
+    AggregateExpr, AtModifier, BinModifier, BinaryExpr, Expr, LabelModifier, Offset, VectorMatchCardinality,
+    VectorSelector,
+};
+use std::time::{Duration, UNIX_EPOCH};
+
+const NO_SUBQUERIES: &str = "subqueries are not supported: put the range on the selector, as in \
+                             max_over_time(hourmark_responses[1d])";
+
+/// What is gathered on the way through the tree.
+#[derive(Default)]
+struct Lowering {
+    reads: Vec<Read>,
+    tells_time: bool,
+    warnings: Vec<String>,
+}
+
+impl Plan {
+    /// Reads a query.
+    pub fn parse(text: &str) -> Result<Plan, Refusal> {
+        let (tree, mut lowering) = (syntax::parse(text)?, Lowering::default());
+        let (root, yields) = match bare(&tree) {
+            Expr::MatrixSelector(matrix) => (lowering.selector(&matrix.vs)?, Yields::Windows(ms(matrix.range)?)),
+            tree if is_scalar(tree) => (lowering.node(tree)?, Yields::Scalar),
+            tree => (lowering.node(tree)?, Yields::Vector),
+        };
+        let Lowering { reads, tells_time, warnings } = lowering;
+        Ok(Plan { reads, root, yields, tells_time, warnings })
+    }
+}
+
+impl Lowering {
+    fn node(&mut self, tree: &Expr) -> Result<Node, Refusal> {
+        match tree {
+            Expr::NumberLiteral(number) => Ok(Node::Number(number.val)),
+            Expr::Paren(within) => self.node(&within.expr),
+            Expr::Unary(negated) => {
+                let times = Operator::Compute(|left, right| left * right);
+                Ok(with_scalar(times, self.node(&negated.expr)?, Node::Number(-1.0), false))
+            }
+            Expr::VectorSelector(selector) => self.selector(selector),
+            Expr::Binary(binary) => self.binary(binary),
+            Expr::Aggregate(aggregate) => self.aggregation(aggregate),
+            Expr::Call(call) => self.call(call),
+            Expr::Subquery(_) => bad(NO_SUBQUERIES),
+            Expr::StringLiteral(_) | Expr::MatrixSelector(_) | Expr::Extension(_) => {
+                bad("only numbers and series can be computed: write a selector such as hourmark_responses")
+            }
+        }
+    }
+
+    /// A parameter, which has to be the same at each step.
+    fn number(&mut self, tree: &Expr) -> Result<f64, Refusal> {
+        match self.node(tree)? {
+            Node::Number(number) => Ok(number),
+            _ => bad(format!("{tree} has to be a constant here: write a number")),
+        }
+    }
+
+    fn selector(&mut self, written: &VectorSelector) -> Result<Node, Refusal> {
+        let selector = Selector::of(written)?;
+        match selector.name() {
+            Some(DISTRIBUTION) => {
+                return bad(format!(
+                    "{DISTRIBUTION} has no samples of its own: write histogram_quantile(0.99, {DISTRIBUTION}), or \
+                     hourmark_response_time_quantile_seconds"
+                ));
+            }
+            Some(name) if METRICS.iter().all(|metric| metric.name != name) => {
+                let all = METRICS.each_ref().map(|metric| metric.name).join(", ");
+                self.warnings.push(format!("there is no metric {name}, only {all}"));
+            }
+            _ => {}
+        }
+        let kinds = selector.kinds()?;
+        self.read(written, selector, kinds).map(Node::Read)
+    }
+
+    /// Adds a read, and returns its place.
+    fn read(&mut self, written: &VectorSelector, selector: Selector, kinds: Vec<Kind>) -> Result<usize, Refusal> {
+        if self.reads.len() == SELECTORS_MAX {
+            return bad(format!("a query has at most {SELECTORS_MAX} selectors: split it"));
+        }
+        let offset_ms = match written.offset {
+            None => 0,
+            Some(Offset::Pos(back)) => ms(back)?,
+            Some(Offset::Neg(ahead)) => -ms(ahead)?,
+        };
+        let moment = match written.at {
+            None => Moment::Step,
+            Some(AtModifier::Start) => Moment::Start,
+            Some(AtModifier::End) => Moment::End,
+            Some(AtModifier::At(time)) => Moment::At(time.duration_since(UNIX_EPOCH).map_or(Ok(-TIME_MS_MAX), ms)?),
+        };
+        let (apps, over_time, aggregation) = (selector.apps, None, None);
+        self.reads.push(Read { apps, kinds, moment, offset_ms, range_ms: 0, over_time, is_total: false, aggregation });
+        Ok(self.reads.len() - 1)
+    }
+
+    fn binary(&mut self, BinaryExpr { op, lhs, rhs, modifier }: &BinaryExpr) -> Result<Node, Refusal> {
+        let BinModifier { card, matching, return_bool, fill_values } = modifier.clone().unwrap_or_default();
+        if fill_values.lhs.or(fill_values.rhs).is_some() {
+            return bad("fill is not supported: write (a or b * 0) + b");
+        }
+        let (left, right) = (self.node(lhs)?, self.node(rhs)?);
+        let (on, kept) = match &matching {
+            Some(LabelModifier::Include(on)) => (Names::of(&on.labels), Names::of(&on.labels)),
+            Some(LabelModifier::Exclude(ignored)) => {
+                (Names::of(&ignored.labels).others().unnamed(), Names::of(&ignored.labels).others())
+            }
+            None => (Names::default().others().unnamed(), Names::default().others()),
+        };
+        let sign = op.to_string();
+        let Some(operator) = Operator::named(&sign, return_bool) else {
+            let operator = match sign.as_str() {
+                "and" => SetOperator::And,
+                "or" => SetOperator::Or,
+                "unless" => SetOperator::Unless,
+                _ => return bad(format!("the operator {sign} is not supported")),
+            };
+            return Ok(Node::Set(operator, on, Box::new([left, right])));
+        };
+        let pairing = Pairing {
+            on,
+            kept: if card.labels().is_some() { Names::default().others() } else { kept },
+            taken: card.labels().map(|taken| Names::of(&taken.labels)).unwrap_or_default(),
+            is_swapped: matches!(card, VectorMatchCardinality::OneToMany(_)),
+        };
+        Ok(match (is_scalar(lhs), is_scalar(rhs)) {
+            (_, true) => with_scalar(operator, left, right, false),
+            (true, false) => with_scalar(operator, right, left, true),
+            (false, false) => Node::Paired(operator, pairing, Box::new([left, right])),
+        })
+    }
+
+    fn aggregation(&mut self, AggregateExpr { op, expr, param, modifier }: &AggregateExpr) -> Result<Node, Refusal> {
+        let (name, by) = (op.to_string(), grouping(modifier.as_ref()));
+        let outcome = match (name.as_str(), param, Reduce::named(&name)) {
+            ("topk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Descending),
+            ("bottomk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Ascending),
+            ("quantile", Some(quantile), _) => Outcome::Reduced(Reduce::Quantile(self.number(quantile)?)),
+            (_, _, Some(reduce)) => Outcome::Reduced(reduce),
+            _ => return bad(format!("{name} is not supported: write topk, bottomk or count")),
+        };
+        let (aggregation, within) = (Aggregation { by, outcome }, self.node(expr)?);
+        if by.has(APP) {
+            return Ok(Node::Aggregate(aggregation, Box::new(within)));
+        }
+        if let Outcome::Reduced(reduce) = outcome {
+            self.check_adding(reduce, &within, &format!("sum({DISTRIBUTION}{{...}})"))?;
+        }
+        let Node::Read(place) = within else { return Ok(Node::Aggregate(aggregation, Box::new(within))) };
+        match &mut self.reads[place] {
+            // The leaders merge their apps, and send next to nothing.
+            Read { kinds, over_time: None, aggregation: None, is_total, .. }
+                if outcome == Outcome::Reduced(Reduce::Sum) && kinds.len() == 1 && kinds[0].adds_up() =>
+            {
+                (kinds[0].labels, *is_total) = (kinds[0].labels.only(by), true);
+            }
+            read @ Read { aggregation: None, .. } if aggregation.of_parts().is_some() => {
+                read.aggregation = Some(aggregation);
+            }
+            _ => return Ok(Node::Aggregate(aggregation, Box::new(within))),
+        }
+        Ok(within)
+    }
+
+    /// Refuses sums and averages of quantiles, averages and shares: they look like the figure of all events, and are not. `merged`: the
+    /// distribution that has the true one.
+    fn check_adding(&self, reduce: Reduce, within: &Node, merged: &str) -> Result<(), Refusal> {
+        let read = match within {
+            _ if !matches!(reduce, Reduce::Sum | Reduce::Average) => return Ok(()),
+            Node::WithScalar { operator: Operator::Compute(_) | Operator::Keep(_), series, .. } => {
+                return self.check_adding(reduce, series, merged);
+            }
+            Node::Read(place) => &self.reads[*place],
+            _ => return Ok(()),
+        };
+        let counts = |reduce| matches!(reduce, Reduce::Count | Reduce::One);
+        let is_counted = read.over_time.is_some_and(counts)
+            || read.aggregation.is_some_and(|done| matches!(done.outcome, Outcome::Reduced(reduce) if counts(reduce)));
+        let Some(Kind { figure, .. }) = read.kinds.iter().find(|kind| !kind.adds_up() && !is_counted) else {
+            return Ok(());
+        };
+        let share = |ns: u64| format!("histogram_fraction(0, {}, {merged})", ns as f64 / 1e9);
+        let instead = match *figure {
+            Figure::Quantile(quantile) => format!("histogram_quantile({}, {merged})", quantile.value()),
+            Figure::Below(ns) => share(ns),
+            Figure::Apdex(ns) => format!("({} + {}) / 2", share(ns), share(ns.saturating_mul(4))),
+            Figure::Average | Figure::Count | Figure::Sum => format!("histogram_avg({merged})"),
+        };
+        bad(format!("a sum or an average of these figures is not the figure of all their events: write {instead}"))
+    }
+}
+
+fn with_scalar(operator: Operator, series: Node, scalar: Node, is_swapped: bool) -> Node {
+    if let (Node::Number(left), Node::Number(right), false) = (&series, &scalar, is_swapped)
+        && let Some(result) = operator.of(*left, *right, *left)
+    {
+        return Node::Number(result);
+    }
+    Node::WithScalar { operator, series: Box::new(series), scalar: Box::new(scalar), is_swapped }
+}
+
+/// The labels that an aggregation keeps.
+fn grouping(modifier: Option<&LabelModifier>) -> Names {
+    match modifier {
+        None => Names::default(),
+        Some(LabelModifier::Include(by)) => Names::of(&by.labels),
+        Some(LabelModifier::Exclude(without)) => Names::of(&without.labels).others().unnamed(),
+    }
+}
+
+/// The labels of what `absent` answers for this.
+fn absent_labels(tree: &Expr) -> Result<Labels, Refusal> {
+    match bare(tree) {
+        Expr::VectorSelector(selector) => Selector::of(selector)?.absent_labels(),
+        Expr::MatrixSelector(matrix) => Selector::of(&matrix.vs)?.absent_labels(),
+        _ => Ok(Labels::default()),
+    }
+}
+
+/// Without the parentheses around it.
+fn bare(tree: &Expr) -> &Expr {
+    if let Expr::Paren(within) = tree { bare(&within.expr) } else { tree }
+}
+
+fn is_scalar(tree: &Expr) -> bool {
+    tree.value_type() == ValueType::Scalar
+}
+
+fn ms(duration: Duration) -> Result<i64, Refusal> {
+    let ms = i64::try_from(duration.as_millis()).ok().filter(|ms| *ms <= TIME_MS_MAX);
+    ms.map_or_else(|| bad("a time or a duration is too large: times are in seconds since 1970"), Ok)
+}

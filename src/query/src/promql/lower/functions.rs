@@ -1,0 +1,175 @@
+//! The functions of PromQL that are supported.
+
+use super::{Lowering, NO_SUBQUERIES, absent_labels, bare, grouping, ms};
+use crate::promql::aggregation::{Order, Reduce};
+use crate::promql::catalog::{DISTRIBUTION, Kind, ns};
+use crate::promql::limits::{Refusal, bad};
+use crate::promql::plan::{Function, Node};
+use crate::promql::selector::Selector;
+use crate::promql::series::{APP, Labels};
+use hourmark_model::domain::{Figure, Quantile};
+use promql_parser::parser::{Call, Expr};
+
+const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, ln, log2, log10, \
+                         minute, round, scalar, sort, sort_desc, sqrt, time, vector; histogram_ with avg, count, \
+                         fraction, quantile, sum; _over_time with absent, avg, count, last, max, min, present, \
+                         quantile, stddev, stdvar, sum";
+
+impl Lowering {
+    pub(super) fn call(&mut self, call: &Call) -> Result<Node, Refusal> {
+        let (name, arguments) = (call.func.name, call.args.args.iter().map(|tree| &**tree).collect::<Vec<_>>());
+        match (name, &arguments[..]) {
+            ("time", []) => {
+                self.tells_time = true;
+                Ok(Node::Time)
+            }
+            // It must not be taken for a constant, which a comparison cannot drop.
+            ("vector", [scalar]) => Ok(Node::Each(Box::new(Some), Box::new(self.node(scalar)?))),
+            ("scalar", [series]) => Ok(Node::Scalar(Box::new(self.node(series)?))),
+            ("sort", [series]) => Ok(Node::Sort(Order::Ascending, Box::new(self.node(series)?))),
+            ("sort_desc", [series]) => Ok(Node::Sort(Order::Descending, Box::new(self.node(series)?))),
+            ("absent", [series]) => Ok(Node::Absent(absent_labels(series)?, Box::new(self.node(series)?))),
+            ("absent_over_time", [range]) => {
+                Ok(Node::Absent(absent_labels(range)?, Box::new(self.over_time(Reduce::One, range)?)))
+            }
+            ("quantile_over_time", [quantile, range]) => {
+                let reduce = Reduce::Quantile(self.number(quantile)?);
+                self.over_time(reduce, range)
+            }
+            (_, [range]) if let Some(reduce) = name.strip_suffix("_over_time").and_then(Reduce::named) => {
+                self.over_time(reduce, range)
+            }
+            (_, [parameters @ .., distribution]) if name.starts_with("histogram_") => {
+                let figure = self.figure(name, parameters)?;
+                self.distribution(figure, distribution)
+            }
+            _ => self.of_each_sample(name, &arguments),
+        }
+    }
+
+    fn of_each_sample(&mut self, name: &str, arguments: &[&Expr]) -> Result<Node, Refusal> {
+        let numbers: Result<Vec<_>, _> = arguments.iter().skip(1).map(|tree| self.number(tree)).collect();
+        let Some(function) = function(name, numbers.as_deref().unwrap_or_default()) else {
+            return if name.starts_with("clamp") { numbers.and(unsupported(name)) } else { unsupported(name) };
+        };
+        numbers?;
+        self.tells_time |= arguments.is_empty();
+        let within = arguments.first().map_or(Ok(Node::Time), |series| self.node(series))?;
+        Ok(Node::Each(function, Box::new(within)))
+    }
+
+    fn over_time(&mut self, reduce: Reduce, range: &Expr) -> Result<Node, Refusal> {
+        let Expr::MatrixSelector(matrix) = bare(range) else { return bad(NO_SUBQUERIES) };
+        let node = self.selector(&matrix.vs)?;
+        let range = promql_parser::util::display_duration(&matrix.range);
+        self.check_adding(reduce, &node, &format!("sum_over_time({DISTRIBUTION}{{...}}[{range}])"))?;
+        let read = self.reads.last_mut().expect("that of the selector");
+        // What is left to sum adds up. Merged, its windows are one period of a scan, however many they are.
+        (read.range_ms, read.over_time) = (ms(matrix.range)?, Some(reduce).filter(|reduce| *reduce != Reduce::Sum));
+        if reduce != Reduce::Last {
+            read.kinds.iter_mut().for_each(|kind| kind.labels = kind.labels.clone().unnamed());
+        }
+        Ok(node)
+    }
+
+    /// The figure that a function of histograms stands for.
+    fn figure(&mut self, name: &str, parameters: &[&Expr]) -> Result<Figure, Refusal> {
+        match (name, parameters) {
+            ("histogram_count", []) => Ok(Figure::Count),
+            ("histogram_sum", []) => Ok(Figure::Sum),
+            ("histogram_avg", []) => Ok(Figure::Average),
+            ("histogram_quantile", [quantile]) => match Quantile::new(self.number(quantile)?) {
+                Some(quantile) => Ok(Figure::Quantile(quantile)),
+                None => bad("a quantile is a number from 0 to 1: write 0.99 for p99"),
+            },
+            ("histogram_fraction", [from, to]) => match (self.number(from)? <= 0.0, ns(self.number(to)?)) {
+                (true, Some(ns)) => Ok(Figure::Below(ns)),
+                _ => bad(
+                    "a share is from 0 to so many seconds: for slow events write 1 - histogram_fraction(0, 0.3, ...)",
+                ),
+            },
+            _ => unsupported(name),
+        }
+    }
+
+    /// A figure of the distribution, which `sum` merges over apps and `sum_over_time` over windows.
+    fn distribution(&mut self, figure: Figure, tree: &Expr) -> Result<Node, Refusal> {
+        let otherwise = || {
+            bad(format!(
+                "histogram_* takes {DISTRIBUTION}, without rate and buckets; sum merges apps and sum_over_time windows: \
+                 write histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d])))"
+            ))
+        };
+        let (tree, is_total) = match bare(tree) {
+            Expr::Aggregate(sum) if sum.op.to_string() == "sum" => {
+                (bare(&sum.expr), !grouping(sum.modifier.as_ref()).has(APP))
+            }
+            tree => (tree, false),
+        };
+        let (written, range_ms) = match tree {
+            Expr::VectorSelector(selector) => (selector, 0),
+            Expr::Call(call) if call.func.name == "sum_over_time" => {
+                match call.args.args.first().map(|one| bare(one)) {
+                    Some(Expr::MatrixSelector(matrix)) => (&matrix.vs, ms(matrix.range)?),
+                    _ => return bad(NO_SUBQUERIES),
+                }
+            }
+            _ => return otherwise(),
+        };
+        let selector = Selector::of(written)?;
+        if selector.name() != Some(DISTRIBUTION) {
+            return otherwise();
+        }
+        let kinds = selector.has_distribution().then(|| Kind { labels: Labels::default(), figure });
+        let place = self.read(written, selector, kinds.into_iter().collect())?;
+        (self.reads[place].range_ms, self.reads[place].is_total) = (range_ms, is_total);
+        Ok(Node::Read(place))
+    }
+}
+
+/// The function of one sample with this name and these further arguments.
+fn function(name: &str, numbers: &[f64]) -> Option<Function> {
+    let plain = |function: fn(f64) -> f64| -> Function { Box::new(move |value| Some(function(value))) };
+    let clamp = |low: f64, high: f64| -> Function {
+        let is_nan = move |value: f64| value.is_nan() || low.is_nan() || high.is_nan();
+        Box::new(move |value| match high < low {
+            true => None,
+            false => Some(if is_nan(value) { f64::NAN } else { value.clamp(low, high) }),
+        })
+    };
+    Some(match (name, numbers) {
+        ("abs", []) => plain(f64::abs),
+        ("ceil", []) => plain(f64::ceil),
+        ("floor", []) => plain(f64::floor),
+        ("sqrt", []) => plain(f64::sqrt),
+        ("exp", []) => plain(f64::exp),
+        ("ln", []) => plain(f64::ln),
+        ("log2", []) => plain(f64::log2),
+        ("log10", []) => plain(f64::log10),
+        ("minute", []) => plain(|seconds| (seconds / 60.0).floor().rem_euclid(60.0)),
+        ("hour", []) => plain(|seconds| (seconds / 3600.0).floor().rem_euclid(24.0)),
+        // Sunday is 0, and the epoch was a Thursday.
+        ("day_of_week", []) => plain(|seconds| ((seconds / 86_400.0).floor() + 4.0).rem_euclid(7.0)),
+        ("round", _) => {
+            let inverse = 1.0 / numbers.first().unwrap_or(&1.0);
+            Box::new(move |value| Some((value * inverse + 0.5).floor() / inverse))
+        }
+        ("clamp", [low, high]) => clamp(*low, *high),
+        ("clamp_min", [low]) => clamp(*low, f64::INFINITY),
+        ("clamp_max", [high]) => clamp(f64::NEG_INFINITY, *high),
+        _ => return None,
+    })
+}
+
+fn unsupported<T>(name: &str) -> Result<T, Refusal> {
+    let instead = match name {
+        "rate" | "irate" | "increase" | "resets" => {
+            "these metrics are no counters, but figures of a window. Write sum_over_time(hourmark_responses[1d]) for the \
+             events of a day, and sum_over_time(hourmark_responses[1h]) / 3600 for those of a second"
+        }
+        "delta" | "idelta" | "deriv" | "changes" | "predict_linear" => "write x - x offset 1h for a change",
+        "label_replace" | "label_join" => "name series in Grafana's legend, as {{app_id}}",
+        _ => &format!("these are: {SUPPORTED}"),
+    };
+    bad(format!("{name} is not supported: {instead}"))
+}

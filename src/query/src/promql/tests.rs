@@ -1,0 +1,173 @@
+//! What holds for any query and any selector. Answers are tested in `http::prometheus`, and against Prometheus in `tests/clients`.
+
+use super::apps::Apps;
+use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
+use super::*;
+use hourmark_auth::Scope;
+use hourmark_model::domain::{AppId, ResponseTime, Rollup, SketchConfig, Window};
+use hourmark_model::format::AppRollups;
+use promql_parser::label::Matcher;
+use promql_parser::parser::token::T_EQL_REGEX;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::RngSeed;
+
+const QUERIES: &[&str] = &[
+    r#"topk(3, hourmark_response_time_quantile_seconds{quantile="0.99", app_id=~"a.*"} offset 1h) * 1000"#,
+    r#"histogram_fraction(0, 0.3, sum by (app_id) (sum_over_time(hourmark_response_time_seconds[1d] @ end())))"#,
+    "hourmark_responses / on () group_left sum(hourmark_responses offset -60) > bool 0.5 # share\n",
+    "clamp(round(quantile_over_time(0.5, hourmark_responses[7200]), 5), 1, 9) or absent(x) unless vector(time())",
+    r#"sort(quantile without (limit) (0.9, {__name__=~".+", limit!='1'})) and on () hour() < scalar(count(x))"#,
+    "hourmark_responses[3h] offset 1",
+];
+
+#[rustfmt::skip]
+const PIECES: &[&str] = &[
+    "", "(", ")", "[", "]", "{", "}", ":", ",", "\"", "'", "`", "\\", "#", "\n", " ", "-", "+", ".", "@", "0", "9", "e30", "0x", "ä",
+    "inf", "NaN", "1e+30", "99999999999999999999", "999999999y", "ms", " offset ", " or ", " bool ", "[1e30]", "[1h:1m]", "ln(0)",
+];
+
+fn refusal(query: &str) -> String {
+    match Plan::parse(query) {
+        Err(Refusal::BadData(why)) => why,
+        _ => panic!("{query} is not refused"),
+    }
+}
+
+/// Carries a plan out on two apps that have an event in every period.
+fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, Refusal> {
+    let (sketch, mut rollup, mut read) = (SketchConfig::default(), Rollup::default(), Vec::new());
+    rollup.record(ResponseTime(5), false, &sketch);
+    shape.check(plan)?;
+    let columns = Columns::new(plan, steps, Window::Hour)?;
+    for one in &plan.reads {
+        let (mut reading, scan) = Reading::begin(one, &columns, None, &sketch, Budget::default())?;
+        let periods = scan.map(|scan| scan.periods.0).unwrap_or_default();
+        assert!(periods.iter().all(|period| !period.is_empty()));
+        assert!(periods.windows(2).all(|pair| pair[0].end <= pair[1].start));
+        for app in ["a", "b"] {
+            let rollups = (0..periods.len()).map(|place| (place, rollup.clone())).collect();
+            reading.add(&AppRollups { app: AppId::new(app).unwrap(), rollups })?;
+        }
+        read.push(reading.finish()?.0);
+    }
+    answer(plan, &columns, (read, Budget::default()), shape, None)
+}
+
+#[test]
+fn what_is_not_supported_says_what_to_write() {
+    for (query, instead) in [
+        ("rate(hourmark_responses[5m])", "sum_over_time(hourmark_responses[1h]) / 3600"),
+        (r#"avg(hourmark_response_time_quantile_seconds{quantile="0.99"} * 1000)"#, "histogram_quantile(0.99, sum("),
+        ("avg_over_time(hourmark_response_time_average_seconds[1d])", "histogram_avg(sum_over_time("),
+        (r#"avg(hourmark_responses_below_ratio{limit="0.25"})"#, "histogram_fraction(0, 0.25, sum("),
+        (r#"sum(hourmark_apdex_ratio{limit="0.25"})"#, "+ histogram_fraction(0, 1, sum("),
+        ("histogram_quantile(0.9, sum by (le) (rate(x_bucket[5m])))", "sum(sum_over_time("),
+        ("histogram_quantile(99, hourmark_response_time_seconds)", "0.99"),
+        ("histogram_fraction(0.3, Inf, hourmark_response_time_seconds)", "1 - histogram_fraction"),
+        ("sum(hourmark_response_time_seconds)", "histogram_quantile"),
+        (r#"hourmark_response_time_quantile_seconds{quantile="99"}"#, "0 to 1"),
+        (r#"hourmark_apdex_ratio{limit="300ms"}"#, "seconds"),
+        ("max_over_time((x > 1)[1d:1h])", "put the range on the selector"),
+        ("topk(scalar(x), x)", "write a number"),
+        ("clamp_max(x, time())", "write a number"),
+        (r#"label_replace(x, "a", "b", "c", "d")"#, "legend"),
+        (r#"count_values("a", x)"#, "count"),
+        (r#"x{a="1" or a="2"}"#, "between two selectors"),
+        ("sin(x)", "these are: abs"),
+    ] {
+        assert!(refusal(query).contains(instead), "{query}: {}", refusal(query));
+    }
+}
+
+#[test]
+fn the_parser_is_spared_what_it_cannot_take() {
+    for query in
+        ["x[1e30]", "x offset Inf", "x OFFSET -nan", "x[1h:1e+30]", "x[4294967296s1ms]", "x offset # a\n .1e99"]
+    {
+        assert!(refusal(query).contains("duration"), "{query}");
+    }
+    assert!(refusal(&"1".repeat(QUERY_BYTES_MAX + 1)).contains("bytes"));
+    assert!(refusal(&["x"; 17].join("+")).contains("selectors"));
+    assert!(refusal(&format!("x{{{}}}", ["a=~'b'"; 17].join(","))).contains("regular expressions"));
+    assert!(Plan::parse(&format!("x{{a='[1e30 {}'}}", "(~".repeat(500))).is_ok());
+}
+
+#[test]
+fn the_deepest_queries_fit_the_stack() {
+    for (before, after) in [("(", ")"), ("abs(", ")"), ("-", ""), ("topk(1,", ")"), ("", "*2"), ("2^", "")] {
+        let nested = |depth: usize| format!("{}hourmark_responses{}", before.repeat(depth), after.repeat(depth));
+        run(&Plan::parse(&nested(OPERATORS_MAX)).unwrap(), Steps::instant(0), Shape::Instant).unwrap();
+        assert!(refusal(&nested(OPERATORS_MAX + 1)).contains("operators"));
+    }
+}
+
+#[test]
+fn names_and_prefixes_narrow_the_scan() {
+    for (matchers, filters, is_exact) in [
+        ("", "*", true),
+        (r#"app_id="a.b""#, "a.b", true),
+        (r#"app_id=~"(b\\.c|a)""#, "a b.c", true),
+        (r#"app_id=~"shop-.*|shop-a""#, "shop-*", true),
+        (r#"app_id=~".+""#, "*", true),
+        (r#"app_id=~"shop-(a|b)""#, "shop-*", false),
+        (r#"app_id=~"s.*", app_id=~"shop.*", app_id!="shop""#, "shop*", false),
+        (r#"app_id=~"(?i)a""#, "*", false),
+        (r#"app_id="""#, "", true),
+    ] {
+        let narrowed = Selector::parse(&format!("x{{{matchers}}}")).unwrap().apps.narrow(None);
+        let texts = narrowed.filters.iter().map(|one| format!("{}{}", one.text, if one.is_prefix { "*" } else { "" }));
+        assert_eq!(
+            (texts.collect::<Vec<_>>().join(" ").as_str(), narrowed.is_exact),
+            (filters, is_exact),
+            "{matchers}"
+        );
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_mutated_query_is_refused_or_answered_with_json(
+        query in select(QUERIES),
+        changes in prop::collection::vec((any::<Index>(), 0..3_usize, select(PIECES)), 0..3),
+        start in select(&[-TIME_MS_MAX, -1, 0, 1_800_000_000_000, TIME_MS_MAX][..]),
+    ) {
+        let mut letters: Vec<char> = query.chars().collect();
+        for (place, length, piece) in &changes {
+            let place = place.index(letters.len() + 1);
+            letters.splice(place..letters.len().min(place + length), piece.chars());
+        }
+        let query = String::from_iter(letters);
+        if syntax::check(&query).is_ok() {
+            // Without the net that `syntax::parse` has.
+            let _ = promql_parser::parser::parse(&query);
+        }
+        let plan = Plan::parse(&query);
+        prop_assert!(plan.is_ok() || !changes.is_empty());
+        let range = Steps::range(start, start + 8_000_000, 2_000_000).unwrap();
+        for (steps, shape) in [(Steps::instant(start), Shape::Instant), (range, Shape::Range)] {
+            if let Some(body) = plan.as_ref().ok().and_then(|plan| run(plan, steps, shape).ok()) {
+                prop_assert!(serde_json::from_str::<serde_json::Value>(&body).is_ok(), "{body}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_scan_has_each_app_that_matches_once_and_none_outside_the_scope(
+        expression in r"(a|b|a|b|\||\||\.|\.\*|\.\+|\*|\?|\{0\}|\(|\)|\\\.|\\b|\[a\|\]|\(a\|b\)|\(\?i\)|\^|\$){0,6}",
+        scope in prop::collection::vec("[ab]{1,2}\\*?|\\*", 1..3),
+        apps in prop::collection::vec("[abA.|]{1,3}", 60),
+    ) {
+        let Ok(matcher) = Matcher::new_matcher(T_EQL_REGEX, APP.to_owned(), expression) else { return Ok(()) };
+        let (selected, scope) = (Apps(vec![matcher]), Scope::parse(&scope).unwrap());
+        let narrowed = selected.narrow(Some(&scope));
+        for app in &apps {
+            let times = narrowed.filters.iter().filter(|filter| filter.has(app)).count();
+            let is_wanted = scope.has(app) && selected.has(app);
+            let may_be_read = is_wanted || (scope.has(app) && !narrowed.is_exact);
+            prop_assert!((usize::from(is_wanted)..=usize::from(may_be_read)).contains(&times), "{app} {narrowed:?}");
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! Questions that nodes send to the leaders of partitions, and the answers.
+//!
+//! | message | bytes |
+//! |---|---|
+//! | request | version (1), then a [`Request`] in postcard |
+//! | answer | version (1), then a `Result` of [`Answer`] or [`ReadError`] in postcard |
+//!
+//! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
+//! current version is not sent. The transport adds a checksum for the whole message.
+
+use super::replica::{AppsPage, Progress, ReadError};
+use crate::scan::accumulator::{Gathered, Keep};
+use crate::state::Version;
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, Hour, Rollup};
+use hourmark_model::format;
+use hourmark_model::format::{AppRollups, AppSelection, HourSelection, ScanSelection, StoredRollup};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The version of both layouts.
+pub const VERSION: u8 = 1;
+
+/// Hours that one answer has at most.
+pub const ANSWER_HOURS_MAX: usize = 1000;
+
+/// An answer ends when its rollups have this many bytes, and the rest must be asked for. Answers share a connection with heartbeats,
+/// and 1 MiB delays these by some 10 ms at 1 Gbit/s.
+pub const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+
+/// A question to the leader of a partition.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Request {
+    /// How long the asking node waits for the answer, in ms.
+    pub timeout_ms: u64,
+    /// The question.
+    pub question: Question,
+}
+
+/// What a node may ask a leader.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Question {
+    /// Hours of an app.
+    Hours(HoursQuestion),
+    /// One rollup of a range of hours.
+    Summary {
+        /// The app.
+        app: AppId,
+        /// The first hour.
+        from: Hour,
+        /// The end of the range, which is not in it.
+        to: Hour,
+        /// If more hours have events, the answer is [`Answer::TooManyHours`].
+        hours_max: u64,
+    },
+    /// The apps that have events.
+    Apps(AppSelection),
+    /// How far the partition's events are aggregated.
+    Progress,
+    /// A page of a scan, from feature level 3 on.
+    Scan(ScanSelection, Keep),
+}
+
+/// Asks for hours of an app.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct HoursQuestion {
+    /// The hours. More than [`ANSWER_HOURS_MAX`] are never answered.
+    pub selection: HourSelection,
+    /// Versions that the asking node has cached, oldest hour first. Those that are still current are not sent again.
+    pub cached: Vec<(Hour, Version)>,
+}
+
+/// A leader's answer.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Answer {
+    /// To [`Question::Hours`].
+    Hours {
+        /// Whether the app has events at all.
+        is_known: bool,
+        /// Oldest first.
+        rows: Vec<AnswerRow>,
+        /// Whether the range has further hours with events after the last row.
+        has_more: bool,
+    },
+    /// To [`Question::Summary`].
+    Summary {
+        /// Whether the app has events at all.
+        is_known: bool,
+        /// How many hours have events.
+        hours: u64,
+        /// Their merged rollup, in the layout of a stored row.
+        row: Bytes,
+    },
+    /// To [`Question::Summary`]: too many hours have events.
+    TooManyHours,
+    /// To [`Question::Apps`].
+    Apps(AppsPage),
+    /// To [`Question::Progress`].
+    Progress(Progress),
+    /// To [`Question::Scan`].
+    Scan(ScanAnswer),
+}
+
+/// A page of a scan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ScanAnswer {
+    /// What was wanted of it.
+    pub kept: Kept,
+    /// The next page begins after this name; `None` if there is none.
+    pub through: Option<AppId>,
+    /// See [`Scanned::is_undivided`](hourmark_model::format::Scanned::is_undivided).
+    pub is_undivided: bool,
+}
+
+/// A [`Gathered`] with its rollups in the layout of stored rows.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Kept {
+    apps: Vec<(AppId, Vec<(usize, Bytes)>)>,
+    app_count: u64,
+    totals: Vec<(usize, Bytes)>,
+}
+
+impl Kept {
+    /// Encodes the totals, and apps until they have `bytes_max`. Returns the last of these too if others are left out.
+    pub fn encode(gathered: Gathered, bytes_max: usize) -> (Kept, Option<AppId>) {
+        let encode = |rollups: Vec<(usize, Rollup)>| -> Vec<_> {
+            rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
+        };
+        let mut kept = Kept { apps: Vec::new(), app_count: gathered.app_count, totals: encode(gathered.totals) };
+        let mut bytes = 0;
+        for AppRollups { app, rollups } in gathered.apps {
+            if bytes >= bytes_max {
+                let last = kept.apps.last().map(|(app, _)| app.clone());
+                return (Kept { app_count: kept.apps.len() as u64, ..kept }, last);
+            }
+            let rows = encode(rollups);
+            bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
+            kept.apps.push((app, rows));
+        }
+        (kept, None)
+    }
+
+    /// Decodes the rollups.
+    pub fn decode(self) -> Result<Gathered, format::Error> {
+        let decode = |rows: Vec<(usize, Bytes)>| -> Result<Vec<_>, format::Error> {
+            rows.into_iter().map(|(place, row)| Ok((place, StoredRollup::decode(&row)?.rollup))).collect()
+        };
+        let apps = self.apps.into_iter().map(|(app, rows)| decode(rows).map(|rollups| AppRollups { app, rollups }));
+        Ok(Gathered { apps: apps.collect::<Result<_, _>>()?, app_count: self.app_count, totals: decode(self.totals)? })
+    }
+}
+
+/// An hour in an answer.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct AnswerRow {
+    /// The hour.
+    pub hour: Hour,
+    /// The version of its rollup.
+    pub version: Version,
+    /// The rollup in the layout of a stored row; `None` if the asking node has cached this version.
+    pub row: Option<Bytes>,
+}
+
+/// The bytes are no message of a known version.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("not a {0} of a version this build knows")]
+pub struct Unreadable(&'static str);
+
+impl Request {
+    /// Writes it.
+    pub fn encode(&self) -> Bytes {
+        encode(self)
+    }
+
+    /// Reads it.
+    pub fn decode(bytes: &[u8]) -> Result<Request, Unreadable> {
+        decode(bytes).ok_or(Unreadable("read request"))
+    }
+}
+
+/// Writes an answer.
+pub fn encode_answer(answer: &Result<Answer, ReadError>) -> Bytes {
+    encode(answer)
+}
+
+/// Reads an answer.
+pub fn decode_answer(bytes: &[u8]) -> Result<Result<Answer, ReadError>, Unreadable> {
+    decode(bytes).ok_or(Unreadable("read answer"))
+}
+
+fn encode(message: &impl Serialize) -> Bytes {
+    let bytes = postcard::to_extend(message, vec![VERSION]);
+    bytes.expect("a Vec takes any number of bytes").into()
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (version, rest) = bytes.split_first()?;
+    if *version != VERSION {
+        return None;
+    }
+    let (message, rest) = postcard::take_from_bytes(rest).ok()?;
+    rest.is_empty().then_some(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scan::accumulator::Ranking;
+    use crate::state::HourState;
+    use cluster_base::Offset;
+    use hourmark_model::domain::{Figure, Quarter};
+    use hourmark_model::format::{AppFilter, AppHours, Periods, golden};
+    use proptest::prelude::*;
+
+    fn app() -> AppId {
+        AppId::new("checkout/ü").unwrap()
+    }
+
+    const VERSION_OF_ROW: Version = Version { revision: 7, count: 1234, late: 2, state: HourState::Amended };
+
+    fn requests() -> Vec<(&'static str, Request)> {
+        let cached = vec![(Hour(498_740), VERSION_OF_ROW)];
+        let selection = HourSelection { app: app(), hours: Hour(498_740)..Hour(498_764), hours_max: 24 };
+        let hours = HoursQuestion { selection, cached };
+        let apps = AppSelection { prefix: "ch".to_owned(), after: Some("checkin".to_owned()), apps_max: 100 };
+        let periods = Periods(vec![Quarter(4)..Quarter(8), Quarter(100)..Quarter(103)]);
+        let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
+        let figure = Some(Figure::Apdex(300_000_000));
+        let ranking = Ranking { period: 1, figure, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
+        vec![
+            ("read-hours-v1", Question::Hours(hours)),
+            ("read-summary-v1", Question::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
+            ("read-apps-v1", Question::Apps(apps)),
+            ("read-progress-v1", Question::Progress),
+            ("read-scan-v1", Question::Scan(scan, Keep::Best(ranking))),
+        ]
+        .into_iter()
+        .map(|(name, question)| (name, Request { timeout_ms: 9_999, question }))
+        .collect()
+    }
+
+    fn answers() -> Vec<(&'static str, Result<Answer, ReadError>)> {
+        let row = |hour, row| AnswerRow { hour: Hour(hour), version: VERSION_OF_ROW, row };
+        let rows = vec![row(498_740, None), row(498_741, Some(Bytes::from_static(b"row")))];
+        let apps = vec![AppHours { app: app(), first: Hour(3), last: Hour(498_740) }];
+        let periods = vec![(1, Bytes::from_static(b"row"))];
+        let kept = Kept { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
+        vec![
+            ("answer-hours-v1", Ok(Answer::Hours { is_known: true, rows, has_more: true })),
+            ("answer-summary-v1", Ok(Answer::Summary { is_known: true, hours: 9, row: Bytes::from_static(b"row") })),
+            ("answer-too-many-hours-v1", Ok(Answer::TooManyHours)),
+            ("answer-apps-v1", Ok(Answer::Apps(AppsPage { apps, has_more: false }))),
+            ("answer-progress-v1", Ok(Answer::Progress(Progress { consumed: Some(Offset(7)), lag_events: 12 }))),
+            ("answer-scan-v1", Ok(Answer::Scan(ScanAnswer { kept, through: Some(app()), is_undivided: false }))),
+            ("answer-not-leader-v1", Err(ReadError::NotLeader)),
+            ("answer-unavailable-v1", Err(ReadError::Unavailable("no majority".to_owned()))),
+        ]
+    }
+
+    #[test]
+    fn layouts_never_change() {
+        for (name, request) in requests() {
+            golden::check(name, &request.encode());
+            assert_eq!(Request::decode(&golden::read(name)), Ok(request));
+        }
+        for (name, answer) in answers() {
+            golden::check(name, &encode_answer(&answer));
+            assert_eq!(decode_answer(&golden::read(name)), Ok(answer));
+        }
+    }
+
+    #[test]
+    fn a_newer_version_and_trailing_bytes_are_refused() {
+        let mut bytes = requests()[0].1.encode().to_vec();
+        bytes.push(0);
+        assert!(Request::decode(&bytes).is_err());
+        bytes.pop();
+        bytes[0] = 2;
+        assert!(Request::decode(&bytes).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn any_bytes_are_read_without_panic(mut bytes: Vec<u8>) {
+            bytes.insert(0, VERSION);
+            let _ = Request::decode(&bytes);
+            let _ = decode_answer(&bytes);
+        }
+
+        #[test]
+        fn requests_round_trip(name in "[^\\x00-\\x1f\\x7f]{1,20}", from: u32, to: u32, hours_max in 0usize..5000, revision: u64, count: u64, late: u64) {
+            let version = Version { revision, count, late, state: HourState::Open };
+            let selection = HourSelection { app: AppId::new(&name).unwrap(), hours: Hour(from)..Hour(to), hours_max };
+            let question = HoursQuestion { selection, cached: vec![(Hour(from), version); 3] };
+            let request = Request { timeout_ms: count, question: Question::Hours(question) };
+            prop_assert_eq!(Request::decode(&request.encode()), Ok(request));
+        }
+    }
+}

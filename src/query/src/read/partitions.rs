@@ -1,0 +1,37 @@
+//! What questions need to know of the cluster.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_model::domain::{EventTime, Window};
+use tokio::time::Instant;
+
+/// Finds partitions and asks their leaders. `src/node` implements it with the cluster.
+#[async_trait]
+pub trait Partitions: Send + Sync + 'static {
+    /// All partitions of the cluster, ascending.
+    fn all(&self) -> Vec<PartitionId>;
+
+    /// The partition that owns a slot.
+    fn of_slot(&self, slot: u16) -> PartitionId;
+
+    /// Sends a request to the node that leads `partition`, which answers with [`crate::LedPartitions::serve`].
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError>;
+}
+
+/// What changes while a node runs. `src/node` implements it with its clock and the cluster's metadata.
+pub trait Conditions: Send + Sync + 'static {
+    /// This node's clock.
+    fn now(&self) -> EventTime;
+
+    /// The window that events are counted in now.
+    fn window(&self) -> Window;
+
+    /// Whether all nodes understand a scan.
+    fn can_scan(&self) -> bool;
+}
+
+/// No leader has answered. Asking again is always safe.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct AskError(pub String);

@@ -1,0 +1,112 @@
+//! What questions need of a replica. `src/node` implements it with the stored rollups and the aggregation.
+//!
+//! ```text
+//!   log:  ──────────────── consumed ─────────────────────── folded
+//!         stored rows           │ open windows                   │
+//!         (StoredReads)         │ (LeaderReads)                  │
+//!         └─────────────── LedPartitions: both ──────────────────┘
+//! ```
+
+use async_trait::async_trait;
+use cluster_base::{Offset, PartitionId};
+use hourmark_model::format::{
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours,
+    StoredScan, StoredSummary,
+};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Reads the stored rows of this node's replicas: everything up to `consumed`.
+#[async_trait]
+pub trait StoredReads: Send + Sync + 'static {
+    /// The selected rows, oldest first, all of the same `consumed`. There may be fewer than `hours_max` although the range `has_more`,
+    /// but at least one.
+    async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError>;
+
+    /// The same rows as [`StoredReads::hours`], merged.
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError>;
+
+    /// The selected apps in the order of their names, all of the same `consumed`.
+    async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;
+
+    /// A page of a scan, all of the same `consumed`.
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError>;
+
+    /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
+    async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)
+    -> Result<bool, ReadError>;
+
+    /// How far this node's replica has aggregated a partition's events; `None` if it has no replica.
+    fn progress(&self, partition: PartitionId) -> Option<Progress>;
+}
+
+/// Reads what is not in the stored rows yet. Only the leader has that.
+#[async_trait]
+pub trait LeaderReads: Send + Sync + 'static {
+    /// Confirms that this node leads `partition`, waits until every event that was acknowledged before the call is folded, and
+    /// returns the selected open windows. Added to stored rows that are read after them, they make a linearizable answer.
+    async fn open_windows(
+        &self,
+        partition: PartitionId,
+        selection: OpenSelection,
+        deadline: Instant,
+    ) -> Result<OpenWindows, ReadError>;
+}
+
+/// How far a replica has aggregated its partition's events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// Everything up to and including this offset is in the rows; `None` before the first checkpoint.
+    pub consumed: Option<Offset>,
+    /// Events after that offset.
+    pub lag_events: u64,
+}
+
+/// Apps in the order of their names.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct AppsPage {
+    /// The apps.
+    pub apps: Vec<AppHours>,
+    /// Whether there are further apps after the last.
+    pub has_more: bool,
+}
+
+/// Why a replica does not answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ReadError {
+    /// This node does not lead the partition. The leader may be asked at once.
+    #[error("this node does not lead the partition")]
+    NotLeader,
+    /// This node holds no replica of the partition.
+    #[error("this node holds no replica of the partition")]
+    NoReplica,
+    /// No answer before the deadline: there is no majority, or the aggregation lags behind.
+    #[error("no answer in time: {0}")]
+    Unavailable(String),
+    /// The replica's store cannot be read.
+    #[error("the replica cannot be read: {0}")]
+    Failed(String),
+}
+
+/// How the reason of [`ReadError::behind`] begins. It is no variant of its own, because nodes of earlier versions could not read that.
+const BEHIND: &str = "aggregation is behind";
+
+impl ReadError {
+    /// The leader would need about `time` to fold what was acked before the question. `events` are not in its stored rollups.
+    pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
+        ReadError::Unavailable(format!(
+            "{BEHIND}: partition {partition} has {events} events left, and needs about {} s for them; ask again then, or \
+             with consistency=local for what is stored so far",
+            time.as_secs().max(1)
+        ))
+    }
+
+    /// The reason, if this is [`ReadError::behind`]: asking again before the deadline is in vain.
+    pub(crate) fn behind_reason(&self) -> Option<&str> {
+        match self {
+            ReadError::Unavailable(reason) if reason.starts_with(BEHIND) => Some(reason),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Answers the questions of other nodes at a partition's leader.
+
+use super::led_partitions::{LedPartitions, Summary};
+use super::message::{
+    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, Answer, AnswerRow, HoursQuestion, Kept, Question, Request, ScanAnswer,
+    encode_answer,
+};
+use super::replica::ReadError;
+use crate::scan::accumulator::{Gathered, Keep};
+use crate::state::{HourRow, Version};
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_model::domain::Hour;
+use hourmark_model::format::{HourSelection, StoredRollup};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long this node works on a question at most, even if the asking node would wait longer.
+const TIMEOUT_MAX: Duration = Duration::from_secs(30);
+
+/// Rollups that are encoded or decoded before other tasks may run: at up to 20 µs each, they take half a millisecond.
+pub const ROWS_PER_TURN: usize = 24;
+
+/// Hours of a summary that are read at a time, all of the same state of the replica.
+pub const SUMMARY_HOURS_PER_READ: usize = 1000;
+
+impl LedPartitions {
+    /// Answers an encoded [`Request`] about a partition that this node leads. A failure is encoded as an answer too.
+    pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
+        let answer = match Request::decode(request) {
+            Ok(request) => {
+                let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
+                self.answer(partition, request.question, deadline).await
+            }
+            Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
+        };
+        encode_answer(&answer)
+    }
+
+    async fn answer(&self, partition: PartitionId, question: Question, deadline: Instant) -> Result<Answer, ReadError> {
+        match question {
+            Question::Hours(question) => self.answer_hours(partition, question, deadline).await,
+            Question::Summary { app, from, to, hours_max } => {
+                let selection = HourSelection { app, hours: from..to, hours_max: SUMMARY_HOURS_PER_READ };
+                self.summarize(partition, selection, hours_max, deadline).await
+            }
+            Question::Apps(selection) => self.apps(partition, &selection, deadline).await.map(Answer::Apps),
+            Question::Progress => self.progress(partition).map(Answer::Progress).ok_or(ReadError::NoReplica),
+            Question::Scan(selection, keep) => {
+                let scanned = self.scan(partition, &selection, deadline).await?;
+                let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
+                // Only apps in the order of their names can be left for the next page. A ranking has few.
+                let bytes_max = if keep == Keep::Apps { ANSWER_BYTES_MAX } else { usize::MAX };
+                let (kept, last) = Kept::encode(Gathered::of(scanned, &keep, self.sketch()), bytes_max);
+                Ok(Answer::Scan(ScanAnswer { kept, through: last.or(through), is_undivided }))
+            }
+        }
+    }
+
+    async fn answer_hours(
+        &self,
+        partition: PartitionId,
+        question: HoursQuestion,
+        deadline: Instant,
+    ) -> Result<Answer, ReadError> {
+        let HoursQuestion { mut selection, cached } = question;
+        selection.hours_max = selection.hours_max.clamp(1, ANSWER_HOURS_MAX);
+        let page = self.hours(partition, &selection, deadline).await?;
+        let cached: BTreeMap<Hour, Version> = cached.into_iter().collect();
+        let (rows, is_cut) = answer_rows(page.rows, &cached).await;
+        Ok(Answer::Hours { is_known: page.is_known, rows, has_more: page.has_more || is_cut })
+    }
+
+    /// Reads all selected hours, page by page, unless more than `hours_max` have events.
+    async fn summarize(
+        &self,
+        partition: PartitionId,
+        mut selection: HourSelection,
+        hours_max: u64,
+        deadline: Instant,
+    ) -> Result<Answer, ReadError> {
+        let mut summary = Summary::default();
+        loop {
+            let page = self.summary(partition, &selection, deadline).await?;
+            summary.add(page.summary.hours, &page.summary.rollup, self.sketch());
+            if summary.hours > hours_max {
+                return Ok(Answer::TooManyHours);
+            }
+            match page.next {
+                Some(next) => selection.hours.start = next,
+                None => {
+                    let row = StoredRollup { revision: 0, rollup: summary.rollup }.encode();
+                    return Ok(Answer::Summary { is_known: page.is_known, hours: summary.hours, row });
+                }
+            }
+        }
+    }
+}
+
+/// The answer of a node that is still starting. The asking node tries again.
+pub fn answer_while_starting() -> Bytes {
+    encode_answer(&Err(ReadError::Unavailable("the node is starting".to_owned())))
+}
+
+/// Encodes rows, without the rollups that the asking node has cached in the same version. Returns whether the last rows were left out
+/// because the answer was full.
+async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<AnswerRow>, bool) {
+    let total = rows.len();
+    let mut bytes = 0;
+    let mut answer = Vec::with_capacity(total);
+    for HourRow { hour, version, stored } in rows {
+        if answer.len() % ROWS_PER_TURN == ROWS_PER_TURN - 1 {
+            tokio::task::yield_now().await;
+        }
+        if bytes >= ANSWER_BYTES_MAX {
+            break;
+        }
+        let is_cached = cached.get(&hour) == Some(&version);
+        let row = (!is_cached).then(|| stored.encode());
+        bytes += row.as_ref().map_or(0, Bytes::len);
+        answer.push(AnswerRow { hour, version, row });
+    }
+    let is_cut = answer.len() < total;
+    (answer, is_cut)
+}

@@ -1,0 +1,277 @@
+//! What a question wants to know of each rollup besides its numbers: shares below a limit, Apdex, an error budget, and changes. Pure.
+
+use super::parse_quantiles;
+use crate::error::InvalidParameter;
+use crate::response::Numbers;
+use hourmark_model::domain::{Bounded, Figure, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The parameters that say what to measure, as they were written.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MeasuresText<'a> {
+    pub q: Option<&'a str>,
+    pub below: Option<&'a str>,
+    pub apdex: Option<&'a str>,
+    pub slo: Option<&'a str>,
+}
+
+/// What to measure.
+#[derive(Debug, Clone)]
+pub struct Measures {
+    pub quantiles: Vec<Quantile>,
+    below: Option<ResponseTime>,
+    apdex: Option<ResponseTime>,
+    /// The share of events that should be below `below`.
+    slo: Option<f64>,
+    sketch: SketchConfig,
+}
+
+/// The numbers of a rollup, and what else was asked of it.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct Measured {
+    #[serde(flatten)]
+    pub numbers: Numbers,
+    /// With `below`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub below: Option<BelowAnswer>,
+    /// With `apdex`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub apdex: Option<ApdexAnswer>,
+    /// With `slo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub slo: Option<SloAnswer>,
+}
+
+/// The events that took less than a limit. Only those within twice the relative accuracy of it are in doubt.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct BelowAnswer {
+    /// The limit.
+    #[schema(example = 300.0)]
+    pub limit_ms: f64,
+    /// How many; exact if both bounds are equal.
+    pub count: u64,
+    /// There are at least so many.
+    pub count_low: u64,
+    /// There are at most so many.
+    pub count_high: u64,
+    /// Their share of all events, 0 to 1.
+    pub share: f64,
+    /// The true share is not below this.
+    pub share_low: f64,
+    /// The true share is not above this.
+    pub share_high: f64,
+}
+
+/// The share of events up to a target, plus half the share of the others up to four times as much.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct ApdexAnswer {
+    /// The target.
+    #[schema(example = 300.0)]
+    pub target_ms: f64,
+    /// 0 to 1.
+    pub value: f64,
+    /// The true value is not below this.
+    pub low: f64,
+    /// The true value is not above this.
+    pub high: f64,
+}
+
+/// How the share `below` stands to an objective.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct SloAnswer {
+    /// The share that should be below the limit.
+    #[schema(example = 0.999)]
+    pub objective: f64,
+    /// Whether it is reached.
+    pub state: SloState,
+    /// The error budget: how many of these events may be at the limit or above.
+    pub budget: f64,
+    /// The share of the budget that is spent; above 1 if the objective is missed.
+    pub spent: f64,
+    /// The true share is not below this.
+    pub spent_low: f64,
+    /// The true share is not above this.
+    pub spent_high: f64,
+}
+
+/// `within_bounds`: the objective lies between the bounds of the share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SloState {
+    Met,
+    Missed,
+    WithinBounds,
+}
+
+/// The numbers of an earlier range, and how they have changed since.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct Comparison {
+    /// The earlier numbers.
+    pub before: Measured,
+    /// Of the count.
+    pub count: Change,
+    /// Of the average.
+    pub average: Change,
+    /// Of the median.
+    pub median: Change,
+    /// Of each quantile that was asked for, in that order.
+    pub quantiles: Vec<Change>,
+    /// Of the share `below`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub below: Option<Change>,
+    /// Of the Apdex.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub apdex: Option<Change>,
+}
+
+/// How a figure has changed.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct Change {
+    /// The figure divided by the earlier one; null if that was zero.
+    #[schema(example = 1.25)]
+    pub ratio: Option<f64>,
+    /// Whether the difference is larger than the bounds of both estimates. It says nothing of chance: few events vary a lot.
+    pub direction: Direction,
+}
+
+/// `within_bounds`: the true figures may be equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Direction {
+    Higher,
+    Lower,
+    WithinBounds,
+}
+
+impl Measures {
+    /// Reads the parameters.
+    pub fn parse(text: MeasuresText<'_>, sketch: &SketchConfig) -> Result<Measures, InvalidParameter> {
+        if text.slo.is_some() && text.below.is_none() {
+            return Err(InvalidParameter::new(
+                "slo",
+                "needs `below`, the limit that this share of events should be below",
+            ));
+        }
+        Ok(Measures {
+            quantiles: parse_quantiles(text.q)?,
+            below: text.below.map(|text| limit("below", text)).transpose()?,
+            apdex: text.apdex.map(|text| limit("apdex", text)).transpose()?,
+            slo: text.slo.map(objective).transpose()?,
+            sketch: sketch.clone(),
+        })
+    }
+
+    /// Reads the name of a figure, which stands in the parameter `parameter`.
+    pub fn figure(&self, parameter: &'static str, name: &str) -> Result<Figure, InvalidParameter> {
+        let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Figure::Quantile);
+        let figure = match name {
+            "count" => Some(Figure::Count),
+            "sum" => Some(Figure::Sum),
+            "average" => Some(Figure::Average),
+            "min" => quantile(Some(0.0)),
+            "median" => quantile(Some(0.5)),
+            "max" => quantile(Some(1.0)),
+            "below" => self.below.map(|limit| Figure::Below(limit.0)),
+            "apdex" => self.apdex.map(|target| Figure::Apdex(target.0)),
+            _ => quantile(name.strip_prefix('p').and_then(percent)),
+        };
+        let names =
+            "count, sum, average, min, max, median, a percentile such as p99, or below or apdex with that parameter";
+        figure.ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not {names}")))
+    }
+
+    /// Measures a rollup that is not empty.
+    pub fn of(&self, rollup: &Rollup) -> Measured {
+        let below = self.below.map(|limit| {
+            let (below, share) = (rollup.below(limit, &self.sketch), Figure::Below(limit.0).of(rollup, &self.sketch));
+            BelowAnswer {
+                limit_ms: limit.as_ms(),
+                count: below.count,
+                count_low: below.low,
+                count_high: below.high,
+                share: share.value,
+                share_low: share.low,
+                share_high: share.high,
+            }
+        });
+        let apdex = self.apdex.map(|target| {
+            let Bounded { value, low, high } = Figure::Apdex(target.0).of(rollup, &self.sketch);
+            ApdexAnswer { target_ms: target.as_ms(), value, low, high }
+        });
+        let slo =
+            self.slo.zip(below.as_ref()).map(|(objective, below)| SloAnswer::new(objective, below, rollup.count()));
+        Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo }
+    }
+
+    /// Compares two rollups that are not empty.
+    pub fn compare(&self, before: &Rollup, now: &Rollup) -> Comparison {
+        let change = |figure: Figure| Change::new(figure.of(before, &self.sketch), figure.of(now, &self.sketch));
+        Comparison {
+            before: self.of(before),
+            count: change(Figure::Count),
+            average: change(Figure::Average),
+            median: change(Figure::Quantile(Quantile::MEDIAN)),
+            quantiles: self.quantiles.iter().map(|quantile| change(Figure::Quantile(*quantile))).collect(),
+            below: self.below.map(|limit| change(Figure::Below(limit.0))),
+            apdex: self.apdex.map(|target| change(Figure::Apdex(target.0))),
+        }
+    }
+}
+
+impl SloAnswer {
+    fn new(objective: f64, below: &BelowAnswer, count: u64) -> SloAnswer {
+        // In billionths: as doubles, 1 - 0.999 is not 0.001.
+        let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
+        let spent = |below: u64| (count - below) as f64 / budget;
+        let (spent_low, spent_high) = (spent(below.count_high), spent(below.count_low));
+        let state = match () {
+            () if spent_high <= 1.0 => SloState::Met,
+            () if spent_low > 1.0 => SloState::Missed,
+            () => SloState::WithinBounds,
+        };
+        SloAnswer { objective, state, budget, spent: spent(below.count), spent_low, spent_high }
+    }
+}
+
+impl Change {
+    fn new(before: Bounded, now: Bounded) -> Change {
+        let direction = match () {
+            () if now.low > before.high => Direction::Higher,
+            () if now.high < before.low => Direction::Lower,
+            () => Direction::WithinBounds,
+        };
+        Change { ratio: (before.value > 0.0).then(|| now.value / before.value), direction }
+    }
+}
+
+/// `300`, `300ms` or `0.3s`.
+fn limit(name: &'static str, text: &str) -> Result<ResponseTime, InvalidParameter> {
+    let (number, unit_ns) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
+        (None, Some(seconds)) => (seconds, 1000 * NS_PER_MS),
+        (ms, _) => (ms.unwrap_or(text), NS_PER_MS),
+    };
+    let ns = number.parse::<f64>().ok().map(|number| (number * unit_ns as f64).round());
+    let ns = ns.filter(|ns| (1.0..=ResponseTime::MAX.0 as f64).contains(ns));
+    let refusal =
+        || InvalidParameter::new(name, format!("{text:?} is not a response time such as 300 (ms), 300ms or 0.3s"));
+    ns.map(|ns| ResponseTime(ns as u64)).ok_or_else(refusal)
+}
+
+/// `0.999`, `99.9` or `99.9%`.
+fn objective(text: &str) -> Result<f64, InvalidParameter> {
+    let share = text.parse().ok().filter(|share| *share <= 1.0).or_else(|| percent(text.trim_end_matches('%')));
+    let refusal =
+        || InvalidParameter::new("slo", format!("{text:?} is not a share such as 0.999 or 99.9, below 100 %"));
+    share.filter(|share| *share > 0.0 && *share <= 0.999_999_999).ok_or_else(refusal)
+}
+
+/// Moves the point in the text: 99.9 / 100 is not the double that 0.999 is.
+fn percent(text: &str) -> Option<f64> {
+    format!("{text}e-2").parse().ok()
+}

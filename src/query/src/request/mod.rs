@@ -1,0 +1,342 @@
+//! Reads and checks the parameters of questions. Each refusal names the parameter.
+
+pub mod measures;
+pub mod time_range;
+
+use crate::error::InvalidParameter;
+use hourmark_model::domain::{AppId, EventTime, Hour, Quantile};
+use hourmark_model::format::Token;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// Quantiles that one question may ask for.
+pub const QUANTILES_MAX: usize = 32;
+
+/// The quantiles if the question names none.
+pub const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
+
+/// Hours that one page may have.
+pub const HOURS_MAX: usize = 10_000;
+/// Hours of a page if the question has no `limit`.
+pub const HOURS_DEFAULT: usize = 1_000;
+
+/// Apps that one page may have.
+pub const APPS_MAX: usize = 1_000;
+/// Apps of a page if the question has no `limit`.
+pub const APPS_DEFAULT: usize = 1_000;
+
+// The descriptions of the parameters below are published in `/openapi.json`, and name these numbers.
+const _: () = assert!(QUANTILES_MAX == 32);
+const _: () = assert!(HOURS_MAX == 10_000 && HOURS_DEFAULT == 1_000);
+const _: () = assert!(APPS_MAX == 1_000 && APPS_DEFAULT == 1_000);
+
+// The structs below repeat fields, because serde cannot refuse unknown parameters of a struct that is put together from others
+// (`flatten` with `deny_unknown_fields`).
+
+/// The parameters of a question for one hour.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct HourParameters {
+    /// The app, where the path does not name it.
+    #[param(ignore)]
+    pub app_id: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// `linearizable` (default): the answer includes every event acknowledged before the question. `local`: what the asked node's
+    /// replica has, at once, even without a majority; `as_of` says how current that is.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// The parameters of a question for a page of hours.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct RangeParameters {
+    /// The app, where the path does not name it.
+    #[param(ignore)]
+    pub app_id: Option<String>,
+    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: all.
+    #[param(example = "2026-11-22")]
+    pub from: Option<String>,
+    /// Hours that begin before this moment. Default: all.
+    #[param(example = "2026-11-23T00")]
+    pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// Hours of a page; as CSV 10000 by default.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
+    pub limit: Option<String>,
+    /// The `next` of the previous page.
+    pub cursor: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// The parameters of a question for a summary.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct SummaryParameters {
+    /// The app, where the path does not name it.
+    #[param(ignore)]
+    pub app_id: Option<String>,
+    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: all.
+    #[param(example = "2026-11-22")]
+    pub from: Option<String>,
+    /// Hours that begin before this moment. Default: all.
+    #[param(example = "2026-11-23T00")]
+    pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// Count the events that took less than so many ms.
+    #[param(example = "300")]
+    pub below: Option<String>,
+    /// Give the Apdex for a target of so many ms.
+    #[param(example = "300")]
+    pub apdex: Option<String>,
+    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    pub slo: Option<String>,
+    /// Compare with the same range an `hour`, a `day` or a `week` before.
+    #[param(pattern = "^(hour|day|week)$")]
+    pub compare: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// The parameters of a question for a page of apps.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct AppsParameters {
+    /// Only apps whose names begin with this.
+    pub prefix: Option<String>,
+    /// Apps of a page.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 1000)]
+    pub limit: Option<String>,
+    /// The `next` of the previous page.
+    pub cursor: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// Which events an answer includes: all that were acknowledged before the question, or those that the asked node has stored.
+#[derive(utoipa::ToSchema)]
+#[schema(as = Consistency, rename_all = "snake_case")]
+#[allow(dead_code, reason = "only its schema is used")]
+pub enum ConsistencyName {
+    Linearizable,
+    Local,
+}
+
+/// Which events an answer must include.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Consistency {
+    /// Every event acknowledged before the question.
+    Linearizable,
+    /// Those that this node's replica has, but at least the writes that the token names.
+    Local(Token),
+}
+
+impl Consistency {
+    /// Reads `consistency` and `after`. A linearizable answer includes every acknowledged write anyway, so its token is only
+    /// checked.
+    pub fn parse(consistency: Option<&str>, after: Option<&str>) -> Result<Consistency, InvalidParameter> {
+        let token: Token = match after {
+            Some(text) => text.parse().map_err(|error| InvalidParameter::new("after", error))?,
+            None => Token::default(),
+        };
+        match consistency {
+            None | Some("linearizable") => Ok(Consistency::Linearizable),
+            Some("local") => Ok(Consistency::Local(token)),
+            Some(other) => {
+                Err(InvalidParameter::new("consistency", format!("{other:?} is neither linearizable nor local")))
+            }
+        }
+    }
+}
+
+/// Reads an app id, which is percent-decoded already.
+pub fn parse_app(text: &str) -> Result<AppId, InvalidParameter> {
+    AppId::new(text).map_err(|error| InvalidParameter::new("app_id", error))
+}
+
+/// Reads `prefix`. Without it the prefix is empty, which all app ids begin with.
+pub fn parse_prefix(text: Option<String>) -> Result<String, InvalidParameter> {
+    let prefix = text.unwrap_or_default();
+    match AppId::check(&prefix) {
+        Err(error) if !prefix.is_empty() => Err(InvalidParameter::new("prefix", error)),
+        _ => Ok(prefix),
+    }
+}
+
+/// Reads `contains`. Without it the part is empty, which all app ids have.
+pub fn parse_part(text: Option<String>) -> Result<String, InvalidParameter> {
+    let part = text.unwrap_or_default();
+    match AppId::check(&part) {
+        Err(error) if !part.is_empty() => Err(InvalidParameter::new("contains", error)),
+        _ => Ok(part),
+    }
+}
+
+/// Reads an hour: `2026-11-22T20`, or as answers have it, `2026-11-22T20:00:00Z`.
+pub fn parse_hour(text: &str) -> Result<Hour, InvalidParameter> {
+    let border = Hour::parse_border(text).filter(|time| time.hour().start() == *time && text.contains(['T', 't']));
+    let hour = border.filter(|time| *time < EventTime::end()).map(EventTime::hour);
+    hour.ok_or_else(|| InvalidParameter::new("hour", format!("{text:?} is not an hour such as 2026-11-22T20 (UTC)")))
+}
+
+/// Reads `q`.
+pub fn parse_quantiles(text: Option<&str>) -> Result<Vec<Quantile>, InvalidParameter> {
+    let Some(text) = text else {
+        return Ok(QUANTILES_DEFAULT.into_iter().filter_map(Quantile::new).collect());
+    };
+    let quantile = |part: &str| {
+        let number = part.parse::<f64>().ok().and_then(Quantile::new);
+        number.ok_or_else(|| InvalidParameter::new("q", format!("{part:?} is not a number from 0 to 1")))
+    };
+    if text.split(',').count() > QUANTILES_MAX {
+        return Err(InvalidParameter::new("q", format!("more than {QUANTILES_MAX} quantiles")));
+    }
+    text.split(',').map(quantile).collect()
+}
+
+/// Reads `limit`.
+pub fn parse_limit(text: Option<&str>, default: usize, max: usize) -> Result<usize, InvalidParameter> {
+    let Some(text) = text else { return Ok(default) };
+    let number = text.parse().ok().filter(|number| (1..=max).contains(number));
+    number.ok_or_else(|| InvalidParameter::new("limit", format!("{text:?} is not a whole number from 1 to {max}")))
+}
+
+/// The cursor of a page that begins with `hour`.
+pub fn hour_cursor(hour: Hour) -> String {
+    hour.to_string()[..13].to_owned()
+}
+
+/// Reads a cursor that [`hour_cursor`] made.
+pub fn parse_hour_cursor(text: &str) -> Result<Hour, InvalidParameter> {
+    Hour::parse(text).ok_or_else(|| InvalidParameter::new("cursor", "not the next of a page before"))
+}
+
+/// The cursor of a page that begins after `app`: its bytes in hexadecimal, which need no escapes in a URL.
+pub fn app_cursor(app: &AppId) -> String {
+    app.as_str().bytes().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Reads a cursor that [`app_cursor`] made.
+pub fn parse_app_cursor(text: &str) -> Result<String, InvalidParameter> {
+    let refusal = || InvalidParameter::new("cursor", "not the next of a page before");
+    let digits = text.as_bytes().chunks(2).map(|pair| {
+        let pair = std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2 && !pair.starts_with('+'));
+        pair.and_then(|pair| u8::from_str_radix(pair, 16).ok())
+    });
+    let bytes: Vec<u8> = digits.collect::<Option<_>>().ok_or_else(refusal)?;
+    let app = String::from_utf8(bytes).map_err(|_| refusal())?;
+    AppId::check(&app).map_err(|_| refusal())?;
+    Ok(app)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// The parameter that a refusal names.
+    fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
+        result.unwrap_err().name.to_owned()
+    }
+
+    #[test]
+    fn hours_have_two_forms() {
+        let hour = Hour::parse("2026-11-22T20").unwrap();
+        assert_eq!(parse_hour("2026-11-22T20").unwrap(), hour);
+        assert_eq!(parse_hour("2026-11-22T20:00:00Z").unwrap(), hour);
+        for text in
+            ["2026-11-22T24", "2026-11-22T20:30:00Z", "2026-11-22", "2026-11-22T2", "now", "", "2300-01-01T00:00:00Z"]
+        {
+            assert_eq!(refused(parse_hour(text)), "hour", "{text}");
+        }
+    }
+
+    #[test]
+    fn quantiles_are_bounded_in_value_and_number() {
+        let values = |text| parse_quantiles(text).unwrap().into_iter().map(Quantile::value).collect::<Vec<_>>();
+        assert_eq!(values(None), QUANTILES_DEFAULT);
+        assert_eq!(values(Some("0,1,0.5,0.5")), [0.0, 1.0, 0.5, 0.5]);
+        for text in ["", "1.5", "-0.1", "NaN", "inf", "0.5,", "half", "0.5;0.9"] {
+            assert_eq!(refused(parse_quantiles(Some(text))), "q", "{text}");
+        }
+        assert_eq!(values(Some(&["0.5"; QUANTILES_MAX].join(","))).len(), QUANTILES_MAX);
+        assert_eq!(refused(parse_quantiles(Some(&["0.5"; QUANTILES_MAX + 1].join(",")))), "q");
+    }
+
+    #[test]
+    fn consistency_and_token_are_checked() {
+        assert_eq!(Consistency::parse(None, Some("0.3")).unwrap(), Consistency::Linearizable);
+        assert_eq!(Consistency::parse(Some("local"), Some("0.3")).unwrap(), Consistency::Local("0.3".parse().unwrap()));
+        assert_eq!(refused(Consistency::parse(Some("eventual"), None)), "consistency");
+        assert_eq!(refused(Consistency::parse(None, Some("zzz"))), "after");
+    }
+
+    #[test]
+    fn limits_are_bounded() {
+        assert_eq!(parse_limit(None, 7, 9).unwrap(), 7);
+        assert_eq!(parse_limit(Some("9"), 7, 9).unwrap(), 9);
+        for text in ["0", "10", "-1", "1.0", "many", ""] {
+            assert_eq!(refused(parse_limit(Some(text), 7, 9)), "limit", "{text}");
+        }
+    }
+
+    #[test]
+    fn a_cursor_is_only_what_a_page_gave() {
+        let hour = Hour::parse("2026-11-22T20").unwrap();
+        assert_eq!(parse_hour_cursor(&hour_cursor(hour)).unwrap(), hour);
+        for text in ["", "zz", "+1", "0", "ff", "00", "0a"] {
+            assert_eq!(refused(parse_app_cursor(text)), "cursor", "{text}");
+        }
+        assert_eq!(refused(parse_hour_cursor("next")), "cursor");
+    }
+
+    proptest! {
+        #[test]
+        fn app_cursors_round_trip(name in "[^\\x00-\\x1f\\x7f]{1,40}") {
+            let app = AppId::new(&name).unwrap();
+            prop_assert_eq!(parse_app_cursor(&app_cursor(&app)).unwrap(), name);
+        }
+
+        #[test]
+        fn any_text_is_read_or_refused(text: String) {
+            let _ = (parse_hour(&text), parse_quantiles(Some(&text)));
+            let _ = (parse_hour_cursor(&text), parse_app_cursor(&text), Consistency::parse(Some(&text), Some(&text)));
+        }
+    }
+}

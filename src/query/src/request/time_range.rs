@@ -1,0 +1,305 @@
+//! Ranges of time as people write them, and the windows that answer them. Pure.
+//!
+//! An answer has the windows that begin in its range. One that is counted back from now (`last=1h`, `from=-1h`) also has the window
+//! that it begins in: just after the full hour it would else have next to nothing. It leaves that window to a range that it is compared
+//! with and follows directly: the same events on both sides would hide a change.
+
+use crate::error::InvalidParameter;
+use crate::scan::PERIODS_MAX;
+use hourmark_model::domain::{EventTime, Hour, Quarter, Window, parse_duration};
+use hourmark_model::format::Periods;
+use hourmark_model::zone::Zone;
+use jiff::civil::{Date, DateTime};
+use jiff::{Span, Timestamp, ToSpan as _};
+use serde::Serialize;
+use std::ops::Range;
+use std::time::Duration;
+use utoipa::ToSchema;
+
+/// The parameters that name a range, as they were written.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RangeText<'a> {
+    pub from: Option<&'a str>,
+    pub to: Option<&'a str>,
+    pub last: Option<&'a str>,
+    pub tz: Option<&'a str>,
+}
+
+/// A range of time, open at an end that was not given.
+#[derive(Debug, Clone)]
+pub struct TimeRange {
+    from: Option<EventTime>,
+    to: Option<EventTime>,
+    /// Whether `from` was counted back from now.
+    is_relative: bool,
+    /// Whether `to` is now, or lies as far before it as this range before the one that it is compared with.
+    ends_now: bool,
+    /// Where the range ends that it is compared with, unless the two were asked to overlap.
+    follows: EventTime,
+    zone: Zone,
+    now: EventTime,
+}
+
+/// The length of the points of a series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Quarter,
+    Hour,
+    Day,
+    Week,
+    Month,
+}
+
+/// Says that the numbers are not of the range that was asked for, because that begins or ends within a window. Also there if only the days
+/// of a series do, or the range that is compared with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Cut {
+    /// What was asked for, UTC.
+    pub asked: Times,
+    /// What the numbers are of, UTC.
+    pub answered: Times,
+    /// The length of the windows. With `hourmark settings --window 15m` hours get quarters from then on.
+    pub window: Window,
+}
+
+/// A range of time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Times {
+    /// Its first moment.
+    #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
+    pub from: String,
+    /// The first moment after it.
+    #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
+    pub to: String,
+}
+
+impl From<&Range<Quarter>> for Times {
+    fn from(period: &Range<Quarter>) -> Times {
+        Times { from: period.start.to_string(), to: period.end.to_string() }
+    }
+}
+
+impl TimeRange {
+    /// Reads the parameters.
+    pub fn parse(text: RangeText<'_>, now: EventTime) -> Result<TimeRange, InvalidParameter> {
+        let zone = text.tz.map(str::parse).transpose().map_err(|why| InvalidParameter::new("tz", why))?;
+        let zone = zone.unwrap_or_else(Zone::utc);
+        let mut range =
+            TimeRange { from: None, to: None, is_relative: false, ends_now: false, follows: EventTime(0), zone, now };
+        if let Some(last) = text.last {
+            if text.from.or(text.to).is_some() {
+                return Err(InvalidParameter::new("last", "stands for from and to: give either"));
+            }
+            let refusal =
+                || InvalidParameter::new("last", format!("{last:?} is not a duration such as 30m, 24h, 7d or 2w"));
+            return Ok(range.or_last(duration(last).filter(|last| !last.is_zero()).ok_or_else(refusal)?));
+        }
+        range.from = text.from.map(|from| range.border("from", from)).transpose()?;
+        range.to = text.to.map(|to| range.border("to", to)).transpose()?;
+        (range.is_relative, range.ends_now) = (text.from.and_then(ago).is_some(), text.to == Some("now"));
+        if range.to.is_some() && range.to < range.from {
+            return Err(InvalidParameter::new("to", "lies before from"));
+        }
+        Ok(range)
+    }
+
+    /// The same range; or if it has no beginning, the `last` before its end.
+    pub fn or_last(self, last: Duration) -> TimeRange {
+        if self.from.is_some() {
+            return self;
+        }
+        let range = self.or_until_now();
+        TimeRange { from: range.to.map(|to| earlier(to, last)), is_relative: true, ..range }
+    }
+
+    /// The same range; or if it has no end, until now.
+    pub fn or_until_now(self) -> TimeRange {
+        match self.to {
+            Some(_) => self,
+            None => TimeRange { to: Some(self.now).max(self.from), ends_now: true, ..self },
+        }
+    }
+
+    /// The range that the parameter `compare` names, and this one, which then has an end.
+    pub fn with_earlier(self, compare: Option<&str>) -> Result<(Option<TimeRange>, TimeRange), InvalidParameter> {
+        let (shift, hours) = match compare {
+            None => return Ok((None, self)),
+            Some(_) if self.from.is_none() => return Err(InvalidParameter::new("compare", "needs `from` or `last`")),
+            Some("hour") => (1.hours(), 1),
+            Some("day") => (1.days(), 24),
+            Some("week") => (1.weeks(), 7 * 24),
+            Some(other) => {
+                return Err(InvalidParameter::new("compare", format!("{other:?} is not hour, day or week")));
+            }
+        };
+        let range = self.or_until_now();
+        let shifted = |time| range.shifted(time, -shift).unwrap_or_default();
+        let (from, to) = range.ends();
+        let is_apart = range.is_relative && from >= earlier(to, Duration::from_hours(hours));
+        let follows = if is_apart { shifted(to) } else { EventTime(0) };
+        let before =
+            TimeRange { from: Some(shifted(from)), to: Some(shifted(to)), follows: shifted(follows), ..range.clone() };
+        Ok((Some(before), TimeRange { follows, ..range }))
+    }
+
+    /// The windows that answer it.
+    pub fn period(&self, window: Window) -> Range<Quarter> {
+        let (from, to) = self.ends();
+        let start =
+            if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
+        start..window.ceil(to).max(start)
+    }
+
+    /// The same in hours.
+    pub fn hours(&self) -> Range<Hour> {
+        let period = self.period(Window::Hour);
+        period.start.hour()..period.end.hour()
+    }
+
+    /// The 24 hours up to its end, or up to now if that is earlier.
+    pub fn last_day(&self) -> Periods {
+        let end = Window::Hour.ceil(self.ends().1.min(self.now)).hour().0;
+        Periods(
+            (end.saturating_sub(24)..end).map(|hour| Quarter::of(Hour(hour))..Quarter::of(Hour(hour + 1))).collect(),
+        )
+    }
+
+    /// What to say if [`TimeRange::period`] is another range. The rest of the running window is none: it has not happened.
+    pub fn cut(&self, window: Window) -> Option<Cut> {
+        let ((from, to), period) = (self.ends(), self.period(window));
+        (period.start.start() != from || (period.end.start() != to && !self.ends_now)).then(|| self.as_cut(window))
+    }
+
+    /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
+    pub fn cut_with(&self, before: Option<&TimeRange>, window: Window) -> Option<Cut> {
+        self.cut(window).or_else(|| before?.cut(window))
+    }
+
+    /// Its periods, one for each step, and what to say if they are not quite these. Days, weeks (from Monday) and months are those of the
+    /// time zone.
+    pub fn steps(&self, step: Step, window: Window) -> Result<(Periods, Option<Cut>), InvalidParameter> {
+        let (whole, mut cut, mut periods) = (self.period(window), self.cut(window), Vec::new());
+        let mut start = whole.start;
+        while start < whole.end {
+            if periods.len() == PERIODS_MAX {
+                let why = format!("makes more than {PERIODS_MAX} points: take a longer one, or a shorter range");
+                return Err(InvalidParameter::new("step", why));
+            }
+            let border = self.next_border(start.start(), step).unwrap_or_else(EventTime::end);
+            let end = window.ceil(border).clamp(Quarter(start.0 + 1), whole.end);
+            if end.start() > border && cut.is_none() {
+                cut = Some(self.as_cut(window));
+            }
+            periods.push(start..end);
+            start = end;
+        }
+        Ok((Periods(periods), cut))
+    }
+
+    fn as_cut(&self, window: Window) -> Cut {
+        let (from, to) = self.ends();
+        Cut {
+            asked: Times { from: from.to_string(), to: to.to_string() },
+            answered: Times::from(&self.period(window)),
+            window,
+        }
+    }
+
+    fn ends(&self) -> (EventTime, EventTime) {
+        let end = EventTime::end();
+        (self.from.unwrap_or_default().min(end), self.to.unwrap_or(end).min(end))
+    }
+
+    fn next_border(&self, time: EventTime, step: Step) -> Option<EventTime> {
+        let day = self.date(time)?;
+        let next = match step {
+            Step::Quarter => return Some(Quarter(Quarter::at(time).0 + 1).start()),
+            Step::Hour => return Some(time.hour().end()),
+            Step::Day => day.tomorrow(),
+            Step::Week => day.nth_weekday(1, jiff::civil::Weekday::Monday),
+            Step::Month => day.last_of_month().tomorrow(),
+        };
+        self.local(next.ok()?.into())
+    }
+
+    fn border(&self, name: &'static str, text: &str) -> Result<EventTime, InvalidParameter> {
+        let day = |days: i32| self.local(self.date(self.now)?.checked_add(days.days()).ok()?.into());
+        let time = match text {
+            "now" => Some(self.now),
+            "today" => day(0),
+            "yesterday" => day(-1),
+            _ if let Some(ago) = ago(text) => Some(earlier(self.now, ago)),
+            _ if let Some(shown) = without_zone(text) => self.local(shown).or(Some(EventTime::end())),
+            _ => Hour::parse_border(text),
+        };
+        let forms = "2026-11-22, 2026-11-22T20, 2026-11-22T20:30 or 2026-11-22T20:00:00Z from 1970 on, now, today, yesterday or -1h";
+        time.ok_or_else(|| InvalidParameter::new(name, format!("{text:?} is not a time such as {forms}")))
+    }
+
+    /// When clocks of the zone show this. A time that they skip is taken as the one after the gap, one that they show twice as the first.
+    fn local(&self, shown: DateTime) -> Option<EventTime> {
+        self.zone.rules.to_timestamp(shown).ok().map(event_time)
+    }
+
+    fn date(&self, time: EventTime) -> Option<Date> {
+        Some(self.zone.rules.to_datetime(timestamp(time)?).date())
+    }
+
+    fn shifted(&self, time: EventTime, shift: Span) -> Option<EventTime> {
+        let zoned = timestamp(time.min(EventTime::end()))?.to_zoned(self.zone.rules.clone());
+        zoned.checked_add(shift).ok().map(|shifted| event_time(shifted.timestamp()))
+    }
+}
+
+impl Step {
+    /// Reads the parameter `step` for a cluster with this window.
+    pub fn parse(text: &str, window: Window) -> Result<Step, InvalidParameter> {
+        match text {
+            "15m" if window == Window::Quarter => Ok(Step::Quarter),
+            "15m" => Err(InvalidParameter::new(
+                "step",
+                "this cluster keeps whole hours; see `hourmark settings --window 15m`",
+            )),
+            "hour" => Ok(Step::Hour),
+            "day" => Ok(Step::Day),
+            "week" => Ok(Step::Week),
+            "month" => Ok(Step::Month),
+            _ => Err(InvalidParameter::new("step", format!("{text:?} is not 15m, hour, day, week or month"))),
+        }
+    }
+}
+
+/// `2026-11-22`, `2026-11-22T20` or `2026-11-22T20:30`, from 1970 on.
+fn without_zone(text: &str) -> Option<DateTime> {
+    let rest = "0000-00-00T00:00:00Z".get(text.len()..).filter(|_| matches!(text.len(), 10 | 13 | 16))?;
+    let as_if_utc = Hour::parse_border(&format!("{text}{rest}"))?;
+    Some(jiff::tz::TimeZone::UTC.to_datetime(timestamp(as_if_utc.min(Hour(EventTime::end().hour().0 + 24).start()))?))
+}
+
+/// `-1h` or `now-1h`.
+fn ago(text: &str) -> Option<Duration> {
+    duration(text.strip_prefix("now").unwrap_or(text).strip_prefix('-')?)
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    match text.strip_suffix('w') {
+        Some(weeks) => Some(Duration::from_hours(7 * 24) * u32::from(weeks.parse::<u16>().ok()?)),
+        None => parse_duration(text),
+    }
+}
+
+fn earlier(time: EventTime, by: Duration) -> EventTime {
+    EventTime(time.0.saturating_sub(u64::try_from(by.as_millis()).unwrap_or(u64::MAX)))
+}
+
+fn timestamp(time: EventTime) -> Option<Timestamp> {
+    Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()
+}
+
+/// Before 1970 there are no events.
+fn event_time(time: Timestamp) -> EventTime {
+    EventTime(u64::try_from(time.as_millisecond()).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,140 @@
+//! Tests of ranges of time.
+
+use super::*;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+/// A Wednesday; in Paris it is Thursday already.
+const NOW: &str = "2026-10-28T23:10:00Z";
+
+/// Reads parameters written as in a URL.
+fn range(query: &str) -> Result<TimeRange, InvalidParameter> {
+    let value = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+    let text = RangeText { from: value("from"), to: value("to"), last: value("last"), tz: value("tz") };
+    TimeRange::parse(text, Hour::parse_border(NOW).unwrap())
+}
+
+fn parse_range(from: Option<&str>, to: Option<&str>) -> Result<Range<Hour>, InvalidParameter> {
+    TimeRange::parse(RangeText { from, to, ..RangeText::default() }, EventTime(0)).map(|range| range.hours())
+}
+
+fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
+    result.unwrap_err().name.to_owned()
+}
+
+/// From the month to the minute.
+fn short(period: &Range<Quarter>) -> String {
+    format!("{} {}", &period.start.to_string()[5..16], &period.end.to_string()[5..16])
+}
+
+#[test]
+fn a_range_holds_the_hours_that_begin_in_it() {
+    let hour = |text| Hour::parse(text).unwrap();
+    let day = parse_range(Some("2026-11-22"), Some("2026-11-23")).unwrap();
+    assert_eq!(day, hour("2026-11-22T00")..hour("2026-11-23T00"));
+    let part = parse_range(Some("2026-11-22T20:30:00+01:00"), Some("2026-11-22T22:00:00.001Z")).unwrap();
+    assert_eq!(part, hour("2026-11-22T20")..hour("2026-11-22T23"));
+    assert_eq!(parse_range(None, None).unwrap(), Hour(0)..EventTime::end().hour());
+    assert_eq!(parse_range(None, Some("9999-12-31T23:59:59Z")).unwrap(), parse_range(None, None).unwrap());
+    assert!(parse_range(Some("2026-11-22"), Some("2026-11-22")).unwrap().is_empty());
+    assert!(parse_range(Some("2262-01-01"), None).unwrap().is_empty());
+}
+
+#[test]
+fn a_bad_border_is_refused() {
+    assert_eq!(refused(parse_range(Some("soon"), None)), "from");
+    assert_eq!(refused(parse_range(None, Some("2026-13-01"))), "to");
+    assert_eq!(refused(parse_range(Some("2026-11-23"), Some("2026-11-22"))), "to");
+    assert_eq!(refused(parse_range(Some("1969-12-31T00:00:00Z"), None)), "from");
+}
+
+#[test]
+fn times_are_read_as_people_mean_them_and_a_cut_is_told() {
+    for (query, window, period, is_cut) in [
+        ("from=yesterday&to=today", Window::Hour, "10-27T00:00 10-28T00:00", false),
+        ("from=yesterday&to=today&tz=Europe/Paris", Window::Hour, "10-27T23:00 10-28T23:00", false),
+        ("from=today&to=now", Window::Hour, "10-28T00:00 10-29T00:00", false),
+        ("last=1h", Window::Hour, "10-28T22:00 10-29T00:00", true),
+        ("last=1h", Window::Quarter, "10-28T22:00 10-28T23:15", true),
+        ("last=70m", Window::Hour, "10-28T22:00 10-29T00:00", false),
+        ("from=-1w&to=now-1d", Window::Hour, "10-21T23:00 10-28T00:00", true),
+        ("from=2026-10-28T20:30&to=2026-10-28T21", Window::Hour, "10-28T21:00 10-28T21:00", true),
+        ("from=2026-10-28T20:30&to=2026-10-28T21", Window::Quarter, "10-28T20:30 10-28T21:00", false),
+        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kolkata", Window::Hour, "10-26T19:00 10-27T19:00", true),
+        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kathmandu", Window::Quarter, "10-26T18:15 10-27T18:15", false),
+        ("from=2026-10-27T00:00:00Z&to=2026-10-28&tz=-05:00", Window::Hour, "10-27T00:00 10-28T05:00", false),
+    ] {
+        let range = range(query).unwrap();
+        assert_eq!((short(&range.period(window)).as_str(), range.cut(window).is_some()), (period, is_cut), "{query}");
+    }
+    for (query, name) in [("tz=Paris", "tz"), ("last=0", "last"), ("last=1y", "last"), ("last=1h&to=now", "last")] {
+        assert_eq!(refused(range(query)), name);
+    }
+}
+
+#[test]
+fn local_days_have_23_24_and_25_hours() {
+    let hours = |query, step| {
+        let (periods, cut) = range(query).unwrap().steps(step, Window::Hour).unwrap();
+        (periods.0.iter().map(|period| (period.end.0 - period.start.0) / 4).collect::<Vec<_>>(), cut.is_some())
+    };
+    assert_eq!(hours("from=2026-03-28&to=2026-03-31&tz=Europe/Paris", Step::Day), (vec![24, 23, 24], false));
+    assert_eq!(hours("from=2026-10-24&to=2026-10-27&tz=Europe/Paris", Step::Day), (vec![24, 25, 24], false));
+    assert_eq!(hours("from=2026-10-18&to=2026-10-27&tz=Europe/Paris", Step::Week), (vec![24, 169, 24], false));
+    assert_eq!(hours("from=2026-01-31&to=2026-03-01", Step::Month), (vec![24, 28 * 24], false));
+    assert_eq!(
+        hours("from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z&tz=Asia/Kolkata", Step::Day),
+        (vec![19, 5], true)
+    );
+    assert_eq!(refused(range("last=200d").unwrap().steps(Step::Hour, Window::Hour)), "step");
+}
+
+#[test]
+fn the_week_before_has_the_same_local_times() {
+    let (before, now) = range("from=today&tz=Europe/Paris").unwrap().with_earlier(Some("week")).unwrap();
+    assert_eq!(short(&now.period(Window::Hour)), "10-28T23:00 10-29T00:00");
+    assert_eq!(short(&before.unwrap().period(Window::Hour)), "10-21T22:00 10-21T23:00");
+    assert_eq!(refused(range("").unwrap().with_earlier(Some("week"))), "compare");
+}
+
+#[test]
+fn a_window_is_on_both_sides_of_a_comparison_only_if_the_ranges_overlap() {
+    for (query, compare, window, periods) in [
+        ("last=1h", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=30m", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=1h", "hour", Window::Quarter, "10-28T21:15 10-28T22:15, 10-28T22:15 10-28T23:15"),
+        ("last=1h", "day", Window::Hour, "10-27T22:00 10-28T00:00, 10-28T22:00 10-29T00:00"),
+        ("last=7d", "week", Window::Hour, "10-15T00:00 10-22T00:00, 10-22T00:00 10-29T00:00"),
+        ("last=3h", "hour", Window::Hour, "10-28T19:00 10-28T23:00, 10-28T20:00 10-29T00:00"),
+    ] {
+        let (before, now) = range(query).unwrap().with_earlier(Some(compare)).unwrap();
+        let both = format!("{}, {}", short(&before.unwrap().period(window)), short(&now.period(window)));
+        assert_eq!(both, periods, "{query} {compare}");
+    }
+}
+
+#[test]
+fn a_cut_of_the_earlier_range_alone_is_told() {
+    let day = range("from=2026-10-05&to=2026-10-06&tz=Australia/Lord_Howe").unwrap();
+    let (before, day) = day.with_earlier(Some("day")).unwrap();
+    assert_eq!(day.cut(Window::Hour), None);
+    assert_eq!(day.cut_with(before.as_ref(), Window::Hour).unwrap().answered.from, "2026-10-03T14:00:00Z");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #[test]
+    fn any_range_is_refused_or_divided_without_gaps(
+        from in "(1970|2026|2261|9999)-(01|03|10|12)-(01|25|29|31)(T[012][02](:[03]0)?)?|-[0-9]{1,6}[mhdw]|.{0,16}",
+        tz in "UTC|Pacific/Apia|Australia/Lord_Howe|America/Sao_Paulo|-23:59",
+        step in prop::sample::select(&[Step::Quarter, Step::Hour, Step::Day, Step::Week, Step::Month]),
+        window in prop::sample::select(&[Window::Hour, Window::Quarter]),
+    ) {
+        let Ok((before, range)) = range(&format!("from={from}&tz={tz}")).and_then(|range| range.with_earlier(Some("day"))) else { return Ok(()) };
+        let whole = range.period(window);
+        prop_assert!(before.unwrap().period(window).end <= whole.end);
+        let Ok((periods, _)) = range.steps(step, window) else { return Ok(()) };
+        let end = periods.0.iter().try_fold(whole.start, |start, period| (period.start == start && !period.is_empty()).then_some(period.end));
+        prop_assert_eq!(end, Some(whole.end));
+    }
+}

@@ -1,0 +1,37 @@
+//! The figures of the busiest apps, for `/metrics`.
+
+use crate::execute::Query;
+use crate::promql::exposition;
+use crate::request::Consistency;
+use crate::scan::accumulator::{Keep, Ranking};
+use crate::scan::{Scan, filters};
+use hourmark_model::domain::{EventTime, Figure, Window};
+use hourmark_model::format::Periods;
+use std::time::Duration;
+
+/// Longer than an election, and well within the 10 s after which Prometheus would give up the node's own metrics as well.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(4);
+
+impl Query {
+    /// The metrics of the `apps_max` apps with this prefix that have the most events in the running window, as the text of a scrape.
+    /// If the leaders do not answer in time, it says so in `hourmark_apps_up`.
+    pub async fn scrape(&self, prefix: &str, apps_max: usize) -> String {
+        let now = self.conditions().now();
+        let busiest = |window: Window| {
+            let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
+            let figure = Some(Figure::Count);
+            let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
+            let (apps, periods) = (filters(None, prefix, ""), Periods(vec![running]));
+            self.gather(Scan { apps, periods, keep: Keep::Best(ranking) }, &Consistency::Linearizable)
+        };
+        let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
+        let up = |value| gauge("hourmark_apps_up", "Whether the figures of apps could be read.", value);
+        let Ok(Ok((found, _))) = tokio::time::timeout(SCRAPE_TIMEOUT, self.in_windows(busiest)).await else {
+            return up(0);
+        };
+        let left_out = found.app_count - found.apps.len() as u64;
+        let left_out = gauge("hourmark_apps_left_out", "Apps with events in the window beyond those shown.", left_out);
+        let sketch = self.settings().sketch.clone();
+        up(1) + &left_out + &self.tasks().in_turn(move || exposition(&found.apps, &sketch)).await
+    }
+}

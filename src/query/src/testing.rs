@@ -1,0 +1,386 @@
+//! A cluster in memory for tests, which control its stored rows, open windows and leaders.
+
+use super::{AskError, Conditions, Partitions, Query, Settings};
+use crate::read::led_partitions::{LedPartitions, merge_apps};
+use crate::read::replica::*;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::environment::{Tasks, ThreadPool};
+use cluster_base::{Offset, PartitionId};
+use hourmark_metrics::Metrics;
+use hourmark_model::domain::{AppId, EventTime, Hour, Quarter, ResponseTime, Rollup, SketchConfig, Window, slot_of};
+use hourmark_model::format::{
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, ScanSelection, Scanned, StoredApps,
+    StoredAt, StoredHours, StoredRollup, StoredScan, StoredSummary,
+};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// What leaders do when they are asked.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Leaders {
+    /// They answer.
+    Answer,
+    /// They answer after this time.
+    AnswerAfter(Duration),
+    /// There is no leader.
+    Missing,
+    /// This many questions reach a node that does not lead. After those, leaders answer.
+    Moved(u32),
+    /// They answer these bytes.
+    Send(Bytes),
+}
+
+type Rows<T> = BTreeMap<(AppId, Hour), T>;
+
+struct State {
+    stored: Rows<StoredRollup>,
+    /// The deltas of the checkpoint under way, if there is one.
+    under_way: Option<Rows<Rollup>>,
+    open: Rows<Rollup>,
+    /// Whether a checkpoint is applied between the next read of open windows and that of stored rows.
+    checkpoint_between: bool,
+    watermark_ms: u64,
+    /// The watermark that the leader's aggregator knows.
+    open_watermark_ms: u64,
+    leaders: Leaders,
+    has_replica: bool,
+    /// Bytes of the answers so far.
+    answered_bytes: Vec<usize>,
+}
+
+/// The cluster. Clones share its state.
+#[derive(Clone)]
+pub struct Fake {
+    state: Arc<Mutex<State>>,
+    consumed: Arc<watch::Sender<Option<Offset>>>,
+    partitions: u16,
+    /// How many stored rows one read returns at most, even if it is asked for more.
+    pub stored_rows_max: usize,
+    pub now: EventTime,
+    pub window: Window,
+    pub can_scan: bool,
+    pub tasks: Tasks,
+    pub metrics: Metrics,
+    pub settings: Settings,
+}
+
+pub const LATENESS: Duration = Duration::from_secs(600);
+
+pub fn app(name: &str) -> AppId {
+    AppId::new(name).unwrap()
+}
+
+impl Fake {
+    pub fn new(partitions: u16) -> Fake {
+        let state = State {
+            stored: BTreeMap::new(),
+            under_way: None,
+            open: BTreeMap::new(),
+            checkpoint_between: false,
+            watermark_ms: 0,
+            open_watermark_ms: 0,
+            leaders: Leaders::Answer,
+            has_replica: true,
+            answered_bytes: Vec::new(),
+        };
+        Fake {
+            state: Arc::new(Mutex::new(state)),
+            consumed: Arc::new(watch::channel(None).0),
+            partitions,
+            stored_rows_max: usize::MAX,
+            now: EventTime(0),
+            window: Window::Hour,
+            can_scan: true,
+            tasks: Tasks::new(Arc::new(ThreadPool::default())),
+            metrics: Metrics::new(),
+            settings: Settings { lateness: LATENESS, ..Settings::default() },
+        }
+    }
+
+    pub fn query(&self) -> Query {
+        let settings = self.settings.clone();
+        let (tasks, metrics) = (self.tasks.clone(), self.metrics.query.clone());
+        Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), tasks, settings, metrics)
+    }
+
+    pub fn leader(&self) -> LedPartitions {
+        LedPartitions::new(Arc::new(self.clone()), Arc::new(self.clone()), self.settings.sketch.clone(), LATENESS)
+    }
+
+    /// Records an event in the open windows.
+    pub fn record(&self, name: &str, hour: u32, ns: u64) {
+        let is_late = super::state::HourState::of(Hour(hour), 0, self.state().watermark_ms, LATENESS)
+            != super::state::HourState::Open;
+        let mut state = self.state();
+        let rollup = state.open.entry((app(name), Hour(hour))).or_default();
+        rollup.record(ResponseTime(ns), is_late, &self.settings.sketch);
+    }
+
+    /// Records an event with its quarter in the open windows.
+    pub fn record_in(&self, name: &str, quarter: Quarter, ns: u64) {
+        let mut state = self.state();
+        let rollup = state.open.entry((app(name), quarter.hour())).or_default();
+        rollup.record_in(Some(quarter.place()), [ResponseTime(ns)].into_iter(), 0, &self.settings.sketch);
+    }
+
+    /// Begins a checkpoint of the open windows.
+    pub fn begin_checkpoint(&self) {
+        let mut state = self.state();
+        let open = std::mem::take(&mut state.open);
+        assert!(state.under_way.replace(open).is_none(), "one checkpoint at a time");
+    }
+
+    /// Applies the checkpoint under way, or if there is none, one of the open windows.
+    pub fn checkpoint(&self) {
+        self.state().checkpoint(&self.settings.sketch);
+        self.consumed.send_modify(|consumed| *consumed = Some(after(*consumed)));
+    }
+
+    /// Stores the same rollup in `count` hours.
+    pub fn store(&self, name: &str, hour: u32, count: u32, rollup: &Rollup) {
+        let row = StoredRollup { revision: 1, rollup: rollup.clone() };
+        self.state().stored.extend((0..count).map(|step| ((app(name), Hour(hour + step)), row.clone())));
+    }
+
+    pub fn set_watermark(&self, watermark_ms: u64) {
+        self.store_watermark(watermark_ms);
+        self.state().open_watermark_ms = watermark_ms;
+    }
+
+    /// Sets the watermark of the stored rows, which the leader's aggregator does not know yet.
+    pub fn store_watermark(&self, watermark_ms: u64) {
+        self.state().watermark_ms = watermark_ms;
+    }
+
+    pub fn set_leaders(&self, leaders: Leaders) {
+        self.state().leaders = leaders;
+    }
+
+    pub fn lose_replica(&self) {
+        self.state().has_replica = false;
+    }
+
+    /// Applies a checkpoint between the next read of open windows and that of stored rows.
+    pub fn checkpoint_between(&self) {
+        self.state().checkpoint_between = true;
+    }
+
+    /// How many bytes the newest answer of a leader has.
+    pub fn answered_bytes(&self) -> usize {
+        *self.state().answered_bytes.last().unwrap()
+    }
+
+    pub fn answers(&self) -> usize {
+        self.state().answered_bytes.len()
+    }
+
+    fn state(&self) -> std::sync::MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    fn is_of(&self, partition: PartitionId, app: &AppId) -> bool {
+        self.of_slot(slot_of(app.as_str())) == partition
+    }
+
+    fn at(&self, watermark_ms: u64) -> StoredAt {
+        StoredAt { consumed: *self.consumed.borrow(), watermark_ms, age: Duration::from_millis(250), revision_floor: 0 }
+    }
+
+    /// A page of at most `apps_max` apps.
+    fn scan_of<'a>(
+        &self,
+        rows: impl Iterator<Item = (&'a (AppId, Hour), &'a Rollup)>,
+        partition: PartitionId,
+        selection: &ScanSelection,
+        apps_max: usize,
+    ) -> Scanned {
+        let mut scanned = Scanned::default();
+        for ((app, hour), rollup) in rows {
+            if !self.is_of(partition, app) || !selection.apps.has(app.as_str()) || Some(app) <= selection.after.as_ref()
+            {
+                continue;
+            }
+            if let Some(last) = scanned.apps.get(apps_max - 1).filter(|last| last.app != *app) {
+                return Scanned { through: Some(last.app.clone()), ..scanned };
+            }
+            scanned.add(app, *hour, rollup, &selection.periods, &self.settings.sketch);
+        }
+        scanned
+    }
+
+    fn apps_of<T>(&self, rows: &Rows<T>, partition: PartitionId, selection: &AppSelection) -> AppsPage {
+        let is_selected = |app: &AppId| {
+            self.is_of(partition, app)
+                && app.as_str().starts_with(&selection.prefix)
+                && selection.after.as_ref().is_none_or(|after| app.as_str() > after.as_str())
+        };
+        let apps = rows.keys().filter(|(app, _)| is_selected(app));
+        let apps = apps.map(|(app, hour)| AppHours { app: app.clone(), first: *hour, last: *hour });
+        merge_apps(apps, selection.apps_max)
+    }
+}
+
+fn after(consumed: Option<Offset>) -> Offset {
+    consumed.map_or(Offset(0), Offset::next)
+}
+
+impl State {
+    fn checkpoint(&mut self, sketch: &SketchConfig) {
+        let deltas = self.under_way.take().unwrap_or_else(|| std::mem::take(&mut self.open));
+        for (key, delta) in deltas {
+            let row = self.stored.entry(key).or_default();
+            row.rollup.merge(&delta, sketch);
+            row.revision += 1;
+        }
+    }
+}
+
+#[async_trait]
+impl StoredReads for Fake {
+    async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
+        let HourSelection { app, hours, hours_max } = selection;
+        if !self.state().has_replica {
+            return Err(ReadError::NoReplica);
+        }
+        assert!(self.is_of(partition, app), "{app} is not of partition {partition}");
+        if std::mem::take(&mut self.state().checkpoint_between) {
+            self.checkpoint();
+        }
+        let state = self.state();
+        let mut rows = state.stored.range((app.clone(), hours.start)..(app.clone(), hours.end));
+        let page = rows
+            .by_ref()
+            .take(self.stored_rows_max.min(*hours_max))
+            .map(|((_, hour), row)| (*hour, Arc::new(row.clone())))
+            .collect();
+        let has_more = rows.next().is_some();
+        let is_known = state.stored.keys().any(|(other, _)| other == app);
+        Ok(StoredHours { at: self.at(state.watermark_ms), rows: page, has_more, is_known })
+    }
+
+    async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
+        let StoredHours { at, rows, has_more, is_known } = self.hours(partition, selection).await?;
+        let mut rollup = Rollup::default();
+        rows.iter().for_each(|(_, row)| rollup.merge_whole(&row.rollup, &self.settings.sketch));
+        let hours = rows.into_iter().map(|(hour, _)| hour).collect();
+        Ok(StoredSummary { at, hours, rollup, has_more, is_known })
+    }
+
+    async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
+        let state = self.state();
+        if !state.has_replica {
+            return Err(ReadError::NoReplica);
+        }
+        let AppsPage { apps, has_more } = self.apps_of(&state.stored, partition, selection);
+        Ok(StoredApps { at: self.at(state.watermark_ms), apps, has_more })
+    }
+
+    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+        if std::mem::take(&mut self.state().checkpoint_between) {
+            self.checkpoint();
+        }
+        let state = self.state();
+        let rows = state.stored.iter().map(|(key, row)| (key, &row.rollup));
+        let scanned = self.scan_of(rows, partition, selection, self.stored_rows_max);
+        state.has_replica.then(|| StoredScan { at: self.at(state.watermark_ms), scanned }).ok_or(ReadError::NoReplica)
+    }
+
+    async fn wait_consumed(&self, _: PartitionId, offset: Offset, deadline: Instant) -> Result<bool, ReadError> {
+        if !self.state().has_replica {
+            return Err(ReadError::NoReplica);
+        }
+        let mut consumed = self.consumed.subscribe();
+        let reached = consumed.wait_for(|consumed| *consumed >= Some(offset));
+        Ok(tokio::time::timeout_at(deadline, reached).await.is_ok())
+    }
+
+    fn progress(&self, _: PartitionId) -> Option<Progress> {
+        let lag_events = self.state().open.values().map(Rollup::count).sum();
+        self.state().has_replica.then(|| Progress { consumed: *self.consumed.borrow(), lag_events })
+    }
+}
+
+#[async_trait]
+impl LeaderReads for Fake {
+    async fn open_windows(
+        &self,
+        partition: PartitionId,
+        selection: OpenSelection,
+        _: Instant,
+    ) -> Result<OpenWindows, ReadError> {
+        let state = self.state();
+        let base = *self.consumed.borrow();
+        let filling = (if state.under_way.is_some() { Some(after(base)) } else { base }, &state.open);
+        let all = state.under_way.iter().map(|rows| (base, rows)).chain([filling]);
+        let tables = all.map(|(base, rows)| match &selection {
+            OpenSelection::Hours(app, hours) => {
+                let deltas = rows.range((app.clone(), hours.start)..(app.clone(), hours.end));
+                let deltas = deltas.map(|((_, hour), delta)| (*hour, delta.clone())).collect();
+                let is_known = rows.keys().any(|(other, _)| other == app);
+                OpenTable { base, is_known, deltas, ..OpenTable::default() }
+            }
+            OpenSelection::Scan(selection) => {
+                let scanned = self.scan_of(rows.iter(), partition, selection, self.stored_rows_max.saturating_add(1));
+                OpenTable { base, scanned, ..OpenTable::default() }
+            }
+            OpenSelection::Apps(selection) => {
+                OpenTable { base, apps: self.apps_of(rows, partition, selection).apps, ..OpenTable::default() }
+            }
+        });
+        Ok(OpenWindows { tables: tables.collect(), watermark_ms: state.open_watermark_ms })
+    }
+}
+
+impl Conditions for Fake {
+    fn now(&self) -> EventTime {
+        self.now
+    }
+
+    fn window(&self) -> Window {
+        self.window
+    }
+
+    fn can_scan(&self) -> bool {
+        self.can_scan
+    }
+}
+
+#[async_trait]
+impl Partitions for Fake {
+    fn all(&self) -> Vec<PartitionId> {
+        (0..self.partitions).map(PartitionId).collect()
+    }
+
+    fn of_slot(&self, slot: u16) -> PartitionId {
+        PartitionId(slot % self.partitions)
+    }
+
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError> {
+        let leaders = self.state().leaders.clone();
+        // Other questions may be asked meanwhile.
+        match leaders {
+            Leaders::AnswerAfter(time) => tokio::time::sleep(time).await,
+            _ => tokio::task::yield_now().await,
+        }
+        match leaders {
+            Leaders::Answer | Leaders::AnswerAfter(_) => {
+                let answer = self.leader().serve(partition, &request).await;
+                self.state().answered_bytes.push(answer.len());
+                Ok(answer)
+            }
+            Leaders::Missing => {
+                tokio::time::sleep_until(deadline).await;
+                Err(AskError("no leader".to_owned()))
+            }
+            Leaders::Moved(times) => {
+                self.set_leaders(if times <= 1 { Leaders::Answer } else { Leaders::Moved(times - 1) });
+                Ok(crate::read::message::encode_answer(&Err(ReadError::NotLeader)))
+            }
+            Leaders::Send(bytes) => Ok(bytes),
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Parses the text of cells into times and response times.
+
+pub mod date;
+pub mod number;
+pub mod rules;
+pub mod time;

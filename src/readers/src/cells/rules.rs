@@ -1,0 +1,223 @@
+//! Makes an event's time and response time of the cells that a layout has found, or says why they are none.
+
+use super::date;
+use super::number::{self, Marks};
+use super::time::{self, LastDay, Times};
+use crate::detect::columns::Choice;
+use crate::mapping::{DecimalMark, Mapping, Unit, Voice};
+use crate::stages::encoding::text;
+use crate::{Field, Reason};
+use hourmark_model::domain::{EventTime, ResponseTime};
+use std::borrow::Cow;
+
+/// The text of a field; empty if the record has none.
+pub type Cell<'a> = Cow<'a, [u8]>;
+
+/// The fields of a record that matter, by the constants below.
+pub type Cells<'a> = [Cell<'a>; 5];
+pub const APP: usize = 0;
+pub const TIME: usize = 1;
+/// The time of day, where [`TIME`] has the date alone.
+pub const CLOCK: usize = 2;
+pub const VALUE: usize = 3;
+/// What tells requests from other records.
+pub const KIND: usize = 4;
+
+/// Why a record is no event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Flaw {
+    pub reason: Reason,
+    pub message: String,
+}
+
+impl Flaw {
+    pub fn new(reason: Reason, message: impl Into<String>) -> Flaw {
+        Flaw { reason, message: message.into() }
+    }
+}
+
+/// A user's text for a message: in quotes, without control characters, and not too long.
+pub fn shown(text: &str) -> String {
+    const LETTERS_MAX: usize = 60;
+    let start: String =
+        text.chars().take(LETTERS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    format!("\"{start}{}\"", if text.chars().nth(LETTERS_MAX).is_some() { "…" } else { "" })
+}
+
+/// How the cells of one input are read.
+#[derive(Debug, Clone)]
+pub struct Rules {
+    /// The names of the fields, by the places of their cells.
+    pub names: [String; 5],
+    pub fixed_app: Option<String>,
+    /// The values of [`KIND`] that make a record a request; empty if all are.
+    pub kinds: &'static [&'static str],
+    pub times: Times,
+    pub marks: Marks,
+    unit: Option<Unit>,
+    voice: Voice,
+}
+
+impl Rules {
+    pub fn new(choice: &Choice, mapping: &Mapping) -> Rules {
+        Rules {
+            names: choice.names.clone(),
+            fixed_app: mapping.fixed_app.clone(),
+            kinds: choice.kinds,
+            times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
+            marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
+            unit: choice.unit,
+            voice: mapping.voice,
+        }
+    }
+
+    /// Takes from the first records what the user has not said: the order in dates, the decimal mark. `separator`: that of CSV.
+    pub fn learn(&mut self, records: &[Cells<'_>], separator: Option<u8>) {
+        let times = records
+            .iter()
+            .filter(|cells| !cells[TIME].get(..4).is_some_and(|year| year.iter().all(u8::is_ascii_digit)));
+        let orders = times.filter_map(|cells| date::spelled(&text(&time_of(cells)))?.date.shown_order());
+        self.times.order = self.times.order.or_else(|| all_alike(orders).flatten());
+        if self.marks != Marks::PointAssumed {
+            return;
+        }
+        let values = records.iter().map(|cells| &cells[VALUE]);
+        self.marks = match (all_alike(values.filter_map(|value| number::shown_mark(&text(value)))), separator) {
+            (Some(Some(mark)), _) => Marks::Known(mark),
+            // Spreadsheets write these also where the comma is the decimal mark. The first rows of a pipe, or a file of rejected ones,
+            // may have 1.020 alone.
+            (Some(None), _) | (None, Some(b';' | b'\t' | b'|')) => Marks::Unknown,
+            (None, _) => Marks::PointAssumed,
+        };
+    }
+
+    /// The time and the response time of a record.
+    #[inline]
+    pub fn read(&self, cells: &Cells<'_>, last_day: &mut LastDay) -> Result<(EventTime, ResponseTime), Flaw> {
+        let time = match cells[CLOCK].is_empty() {
+            true => self.times.read(&cells[TIME], last_day),
+            false => self.times.read(&time_of(cells), last_day),
+        };
+        let time = time.map_err(|doubt| self.time_flaw(cells, doubt))?;
+        let value = number::response_time(&cells[VALUE], self.unit, self.marks);
+        Ok((time, value.map_err(|doubt| self.value_flaw(&cells[VALUE], doubt))?))
+    }
+
+    #[cold]
+    fn time_flaw(&self, cells: &Cells<'_>, doubt: time::Doubt) -> Flaw {
+        match cells[TIME].is_empty() {
+            true => self.missing(Field::Timestamp, TIME),
+            false => time_flaw(&self.names[TIME], &text(&time_of(cells)), doubt, self.voice),
+        }
+    }
+
+    #[cold]
+    fn value_flaw(&self, cell: &[u8], doubt: number::Doubt) -> Flaw {
+        let (reason, why) = match doubt {
+            _ if cell.is_empty() => return self.missing(Field::ResponseTime, VALUE),
+            number::Doubt::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
+            number::Doubt::Mark => {
+                let option = self.voice.option("decimal", "point|comma");
+                (
+                    Reason::BadResponseTime,
+                    format!("may have a decimal mark or one for thousands: say which with {option}"),
+                )
+            }
+            number::Doubt::NoUnit => {
+                (Reason::BadResponseTime, format!("has no unit: give {}", self.voice.option("unit", "s|ms|us|ns")))
+            }
+            number::Doubt::Breaks(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
+            number::Doubt::Breaks(reason) => (reason, "is more than 1e11 ms".to_owned()),
+        };
+        Flaw::new(reason, format!("{} {} {why}", self.names[VALUE], shown(&text(cell))))
+    }
+
+    /// The refusal of a record without a field.
+    pub fn missing(&self, field: Field, place: usize) -> Flaw {
+        Flaw::new(Reason::MissingField(field), format!("{} is missing or empty", self.names[place]))
+    }
+
+    /// Where the parts of events come from, in words.
+    pub fn describe(&self) -> String {
+        let names = &self.names;
+        let app = self.fixed_app.as_ref().map_or(format!("from {}", names[APP]), |app| shown(app));
+        let clock = if names[CLOCK].is_empty() { String::new() } else { format!(" and {}", names[CLOCK]) };
+        let order = self.times.order.map_or(String::new(), |order| format!(" as {order}"));
+        let zone = self.times.zone.as_ref().map_or(String::new(), |zone| format!(" in {zone}"));
+        let unit = self.unit.map_or(" with its own unit".to_owned(), |unit| format!(" in {unit}"));
+        let comma = if self.marks == Marks::Known(DecimalMark::Comma) { " with decimal commas" } else { "" };
+        let only = match self.kinds {
+            [] => String::new(),
+            kinds => format!(", where {} is {}", names[KIND], kinds.join(" or ")),
+        };
+        let (time, value) = (&names[TIME], &names[VALUE]);
+        format!("app {app}, time from {time}{clock}{order}{zone}, response time from {value}{unit}{comma}{only}")
+    }
+}
+
+/// The time of a record, also if it has two cells for it.
+pub fn time_of<'a>(cells: &'a Cells<'_>) -> Cow<'a, [u8]> {
+    match &cells[CLOCK][..] {
+        [] => Cow::Borrowed(&cells[TIME]),
+        clock => Cow::Owned([&cells[TIME][..], b" ", clock].concat()),
+    }
+}
+
+/// `None` without items, `Some(None)` if they differ.
+fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<T>> {
+    let first = items.next()?;
+    Some(items.all(|item| item == first).then_some(first))
+}
+
+fn time_flaw(name: &str, time: &str, doubt: time::Doubt, voice: Voice) -> Flaw {
+    use time::Doubt;
+    let write = "write it like 2026-11-22T20:15:03Z";
+    let (reason, why) = match doubt {
+        Doubt::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
+        Doubt::OutOfRange => (Reason::TimestampOutOfRange, "is not within the years 1970 to 2261".to_owned()),
+        Doubt::Small => (
+            Reason::AmbiguousTimestamp,
+            format!("may be seconds or milliseconds since 1970, both before 1974, or a spreadsheet's days: {write}"),
+        ),
+        Doubt::Between => {
+            let digits = time.bytes().take_while(u8::is_ascii_digit).count();
+            let (large, small) =
+                if digits < 16 { ("milliseconds", "microseconds") } else { ("microseconds", "nanoseconds") };
+            (Reason::TimestampOutOfRange, format!("may be {large} after 2261 or {small} before 1974: {write}"))
+        }
+        Doubt::Digits => {
+            (Reason::AmbiguousTimestamp, format!("may be milliseconds in 1976 or a date without separators: {write}"))
+        }
+        Doubt::Rounded => (
+            Reason::BadTimestamp,
+            "has lost its last digits, as in a spreadsheet: save the column as whole numbers, or send the original"
+                .to_owned(),
+        ),
+        Doubt::NoZone => {
+            let option = voice.option("timezone", "UTC");
+            (Reason::BadTimestamp, format!("has no zone: give it, such as {option}, Europe/Berlin or +01:00"))
+        }
+        Doubt::ZoneName => {
+            let option = voice.option("timezone", "America/Chicago");
+            (Reason::BadTimestamp, format!("has letters for its zone: give a zone that uses them, such as {option}"))
+        }
+        Doubt::Order => {
+            let option = voice.option("date-order", "dmy|mdy");
+            (Reason::AmbiguousTimestamp, format!("may begin with the day or with the month: say which with {option}"))
+        }
+        Doubt::Twice => (
+            Reason::AmbiguousTimestamp,
+            "may be summer time or winter time, as clocks were put back: add its offset".to_owned(),
+        ),
+        Doubt::Skipped => (Reason::BadTimestamp, "never was in this zone, as clocks were put forward".to_owned()),
+    };
+    Flaw::new(reason, format!("{name} {} {why}", shown(time)))
+}
+
+/// Says more about the `timestamp` of a usual line that was refused, where there is more to say than the rule.
+pub fn explain_time(time: &str) -> Option<String> {
+    match Times::default().read(time.as_bytes(), &mut None) {
+        Ok(_) | Err(time::Doubt::NoTime | time::Doubt::OutOfRange) => None,
+        Err(doubt) => Some(time_flaw("timestamp", time, doubt, Voice::Both).message),
+    }
+}

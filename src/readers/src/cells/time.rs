@@ -1,0 +1,281 @@
+//! Reads a time from a cell: a number since 1970, or a date with a time of day, with its own zone or the user's.
+
+use super::date::{self, Date, Spelled};
+use super::number::{self, Marks, Plain};
+use crate::Reason;
+use crate::mapping::DateOrder;
+use crate::ndjson::epoch_ms;
+use hourmark_model::domain::{EventTime, fraction_ms, parse_rfc3339};
+use hourmark_model::zone::{Zone, offset_seconds};
+use jiff::Timestamp;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
+
+const MS_PER_DAY: i64 = 86_400_000;
+
+/// No time is spelled longer.
+const TEXT_BYTES_MAX: usize = 100;
+
+/// Why a text is no time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Doubt {
+    NoTime,
+    OutOfRange,
+    /// A number that is too small to show its unit.
+    Small,
+    /// A number between the ranges of two units.
+    Between,
+    /// Twelve digits that are milliseconds, or a date without separators.
+    Digits,
+    /// A spreadsheet has cut digits off, as in 1.79797E+12.
+    Rounded,
+    NoZone,
+    /// Letters such as CST, which several zones use.
+    ZoneName,
+    /// Day and month may be in either order.
+    Order,
+    /// The clocks of the zone were put back, and showed this time twice.
+    Twice,
+    /// The clocks of the zone were put forward over this time.
+    Skipped,
+}
+
+/// Reads the times of one input.
+#[derive(Debug, Clone, Default)]
+pub struct Times {
+    pub zone: Option<Zone>,
+    pub order: Option<DateOrder>,
+    /// Whether a spreadsheet may have saved the input.
+    pub may_be_rounded: bool,
+}
+
+/// The date that was read last, and its start. The next one is mostly the same, and needs no calendar then.
+pub type LastDay = Option<([u8; 10], i64)>;
+
+impl Times {
+    /// Reads a time.
+    #[inline]
+    pub fn read(&self, text: &[u8], last_day: &mut LastDay) -> Result<EventTime, Doubt> {
+        let ms = match iso(text, last_day) {
+            Some((local, b"Z")) => local,
+            Some((local, b"")) => self.in_zone(local, "")?,
+            Some((local, zone)) if let Some(seconds) = std::str::from_utf8(zone).ok().and_then(offset_seconds) => {
+                local - i64::from(seconds) * 1000
+            }
+            _ => match thirteen_digits(text) {
+                Some(ms) => ms,
+                None => self.spelled(text)?,
+            },
+        };
+        /// [`EventTime::end`], without the calendar.
+        const END_MS: u64 = 9_214_646_400_000;
+        u64::try_from(ms).ok().filter(|ms| *ms < END_MS).map(EventTime).ok_or(Doubt::OutOfRange)
+    }
+
+    fn spelled(&self, text: &[u8]) -> Result<i64, Doubt> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(Doubt::NoTime);
+        }
+        if let Some((seconds, ms)) = parse_rfc3339(text) {
+            return Ok(seconds * 1000 + ms.cast_signed());
+        }
+        let text = crate::stages::encoding::text(text);
+        // Windows PowerShell's ConvertTo-Json writes times so.
+        let text = text.strip_prefix("/Date(").and_then(|rest| rest.strip_suffix(")/")).unwrap_or(&text);
+        if let Ok(number) = number::plain(text.trim(), Marks::PointAssumed) {
+            return self.since_1970(&number);
+        }
+        let Spelled { date, ms_of_day, zone } = date::spelled(text).ok_or(Doubt::NoTime)?;
+        let local = self.days(date)? * MS_PER_DAY + ms_of_day;
+        // Go writes `+0100 CET`, Java `+01:00[Europe/Paris]`, JavaScript `GMT+0100 (Central European Time)`.
+        let first = zone.split([' ', '[', '(']).next().unwrap_or_default();
+        let has_more_offsets = zone[first.len()..].trim_start().starts_with(['+', '-']);
+        match offset_seconds(&zone.replace(' ', "")).or(offset_seconds(first).filter(|_| !has_more_offsets)) {
+            Some(seconds) => Ok(local - i64::from(seconds) * 1000),
+            None if zone.len() <= 5 && zone.bytes().all(|byte| byte.is_ascii_alphabetic()) => {
+                self.in_zone(local, &zone)
+            }
+            None => Err(Doubt::NoTime),
+        }
+    }
+
+    fn since_1970(&self, Plain { digits, exponent }: &Plain) -> Result<i64, Doubt> {
+        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+        let whole = whole.trim_start_matches('0');
+        // Ten digits tell the second, whatever the unit is.
+        if self.may_be_rounded && *exponent >= 9 && whole.len() + fraction.len() < 10 {
+            return Err(Doubt::Rounded);
+        }
+        let is_date = |text: &str| date::spelled(&format!("{}t{}00", &text[..8], &text[8..])).is_some_and(is_real);
+        if *exponent == 0 && whole.len() == 12 && whole.starts_with("20") && is_date(whole) {
+            return Err(Doubt::Digits);
+        }
+        match epoch_ms(&format!("{digits}e{exponent}")) {
+            Ok(ms) => Ok(ms.cast_signed()),
+            Err(Reason::AmbiguousTimestamp) => Err(Doubt::Small),
+            Err(_) if *exponent == 0 && (13..=17).contains(&whole.len()) && !whole.starts_with('-') => {
+                Err(Doubt::Between)
+            }
+            Err(_) => Err(Doubt::OutOfRange),
+        }
+    }
+
+    fn days(&self, date: Date) -> Result<i64, Doubt> {
+        let days = match date {
+            Date::Known { year, month, day } => date::days(year, month, day),
+            Date::Open { first, second, year, is_short, .. } => match self.order.or(date.shown_order()) {
+                Some(DateOrder::DayFirst) => date::days(year, second, first),
+                Some(DateOrder::MonthFirst) => date::days(year, first, second),
+                None if first == second && !is_short => date::days(year, first, second),
+                None => return Err(Doubt::Order),
+            },
+        };
+        days.ok_or(Doubt::NoTime)
+    }
+
+    /// The moment at which the clocks of the user's zone showed `local`. `letters`: the abbreviation beside the time, if any.
+    fn in_zone(&self, local: i64, letters: &str) -> Result<i64, Doubt> {
+        let zone = &self.zone.as_ref().ok_or(if letters.is_empty() { Doubt::NoZone } else { Doubt::ZoneName })?.rules;
+        let moment = |offset: Offset| local - i64::from(offset.seconds()) * 1000;
+        let shown = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(local).map_err(|_| Doubt::OutOfRange)?);
+        let offsets = match zone.to_ambiguous_timestamp(shown).offset() {
+            AmbiguousOffset::Unambiguous { offset } if letters.is_empty() => return Ok(moment(offset)),
+            AmbiguousOffset::Fold { .. } if letters.is_empty() => return Err(Doubt::Twice),
+            AmbiguousOffset::Gap { .. } => return Err(Doubt::Skipped),
+            AmbiguousOffset::Unambiguous { offset } => [offset, offset],
+            AmbiguousOffset::Fold { before, after } => [before, after],
+        };
+        let is_called_so = |ms: &i64| {
+            Timestamp::from_millisecond(*ms)
+                .is_ok_and(|at| zone.to_offset_info(at).abbreviation().eq_ignore_ascii_case(letters))
+        };
+        offsets.into_iter().map(moment).find(is_called_so).ok_or(Doubt::ZoneName)
+    }
+}
+
+fn is_real(time: Spelled) -> bool {
+    matches!(time.date, Date::Known { year, month, day } if date::days(year, month, day).is_some())
+}
+
+/// Whether a text is a time, be it one that needs an option. Small numbers are more likely something else.
+pub fn looks_like_time(text: &str) -> bool {
+    let read = Times { may_be_rounded: true, ..Times::default() }.read(text.as_bytes(), &mut None);
+    !matches!(read, Err(Doubt::NoTime | Doubt::Small | Doubt::OutOfRange) | Ok(EventTime(0)))
+}
+
+/// Reads `YYYY-MM-DD hh:mm:ss[.fraction]`. Returns milliseconds as if it were UTC, and the rest.
+#[inline]
+fn iso<'a>(text: &'a [u8], last_day: &mut LastDay) -> Option<(i64, &'a [u8])> {
+    let (day, rest) = text.split_first_chunk::<10>()?;
+    let (&[b'T' | b' ', h0, h1, b':', m0, m1, b':', s0, s1], rest) = rest.split_first_chunk::<9>()? else {
+        return None;
+    };
+    let two = |tens: u8, ones: u8| {
+        (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| u32::from(tens - b'0') * 10 + u32::from(ones - b'0'))
+    };
+    let start = match *last_day {
+        Some((last, start)) if last == *day => start,
+        _ => {
+            let [y0, y1, y2, y3, b'-', n0, n1, b'-', d0, d1] = *day else { return None };
+            let start = date::days(two(y0, y1)? * 100 + two(y2, y3)?, two(n0, n1)?, two(d0, d1)?)? * MS_PER_DAY;
+            *last_day = Some((*day, start));
+            start
+        }
+    };
+    let (hour, minute, second) = (two(h0, h1)?, two(m0, m1)?, two(s0, s1)?);
+    let (ms, rest) = fraction_ms(rest)?;
+    let seconds = i64::from((hour * 60 + minute) * 60 + second);
+    (hour < 24 && minute < 60 && second < 60).then_some((start + seconds * 1000 + ms.cast_signed(), rest))
+}
+
+/// Milliseconds of the years 2001 to 2255, as most load testers write them.
+#[inline]
+fn thirteen_digits(text: &[u8]) -> Option<i64> {
+    let digits: &[u8; 13] = text.try_into().ok()?;
+    let number =
+        digits.iter().try_fold(0, |ms, digit| digit.is_ascii_digit().then(|| ms * 10 + i64::from(digit - b'0')));
+    number.filter(|_| (b'1'..=b'8').contains(&digits[0]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str, zone: &str, order: &str) -> Result<String, Doubt> {
+        let times = Times { zone: zone.parse().ok(), order: order.parse().ok(), may_be_rounded: true };
+        times.read(text.as_bytes(), &mut None).map(|time| time.to_string())
+    }
+
+    #[test]
+    fn one_moment_in_all_its_spellings() {
+        for text in [
+            "2026-12-22T20:15:03Z",
+            "2026-12-22 21:15:03+01",
+            "2026-12-22 21:15:03 +0100",
+            "2026-12-22 21:15:03.000000 +0100 CET",
+            "2026-12-22T21:15:03,000+01:00[Europe/Paris]",
+            "2026-12-22 21:15:03 UTC +01:00",
+            "20261222T201503Z",
+            "2026/12/22 20:15:03 UTC",
+            "22/Dec/2026:15:15:03 -0500",
+            "Tue, 22 Dec 2026 20:15:03 GMT",
+            "Tue Dec 22 20:15:03 UTC 2026",
+            "Tue Dec 22 2026 21:15:03 GMT+0100 (Central European Standard Time)",
+            "December 22nd, 2026 @ 8:15:03\u{202f}PM UTC",
+            "22.12.2026 21:15:03 UTC+1",
+            "12/22/26 8:15:03 pm Z",
+            "22/12/2026 20:15:03Z",
+            "1797970503",
+            "1797970503,0",
+            "1.797970503E+9",
+            "1797970503000",
+            "1,797,970,503,000",
+            "1797970503000000",
+            "1797970503000999999",
+            "/Date(1797970503000)/",
+        ] {
+            assert_eq!(read(text, "", "").as_deref(), Ok("2026-12-22T20:15:03.000Z"), "{text}");
+        }
+        assert_eq!(read("12/22/2026 12:05 AM", "UTC", "").as_deref(), Ok("2026-12-22T00:05:00.000Z"));
+        assert_eq!(read("2261-12-31 23:59:59.9999", "UTC", "").as_deref(), Ok("2261-12-31T23:59:59.999Z"));
+    }
+
+    #[test]
+    fn what_could_be_two_things_is_neither() {
+        for (text, doubt) in [
+            ("2026-12-22 20:15:03", Doubt::NoZone),
+            ("2026-12-22 20:15:03 CST", Doubt::ZoneName),
+            ("01/02/2026 20:15:03Z", Doubt::Order),
+            ("22/12/26 20:15:03Z", Doubt::Order),
+            ("46378.84", Doubt::Small),
+            ("20261222", Doubt::Small),
+            ("202612222015", Doubt::Digits),
+            ("20261222201503", Doubt::Between),
+            ("1.79797E+12", Doubt::Rounded),
+            ("2262-01-01T00:00:00Z", Doubt::OutOfRange),
+            ("2026-12-22", Doubt::NoTime),
+            ("15:03.1", Doubt::NoTime),
+            ("2026-02-30 20:15:03Z", Doubt::NoTime),
+            ("2026-12-22 20:15:03 PM Z", Doubt::NoTime),
+        ] {
+            assert_eq!(read(text, "", ""), Err(doubt), "{text}");
+        }
+        assert_eq!(read("01/02/2026 20:15", "+01:00", "dmy").as_deref(), Ok("2026-02-01T19:15:00.000Z"));
+        assert_eq!(read("01/02/2026 20:15", " 01:00", "mdy").as_deref(), Ok("2026-01-02T19:15:00.000Z"));
+        assert_eq!(read("22/12/2026 20:15Z", "", "mdy"), Err(Doubt::NoTime));
+    }
+
+    #[test]
+    fn a_zone_has_its_summer_time() {
+        let rules = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        let mut zone = Zone::utc();
+        zone.rules = rules;
+        let times = Times { zone: Some(zone), ..Times::default() };
+        let read = |text: &str| times.read(text.as_bytes(), &mut None).map(|time| time.to_string());
+        assert_eq!(read("2026-07-01 12:00:00").as_deref(), Ok("2026-07-01T10:00:00.000Z"));
+        assert_eq!(read("2026-12-01 12:00:00").as_deref(), Ok("2026-12-01T11:00:00.000Z"));
+        assert_eq!(read("2026-10-25 02:30:00"), Err(Doubt::Twice));
+        assert_eq!(read("2026-10-25 02:30:00 CET").as_deref(), Ok("2026-10-25T01:30:00.000Z"));
+        assert_eq!(read("2026-03-29 02:30:00"), Err(Doubt::Skipped));
+        assert_eq!(read("2026-07-01 12:00:00 EST"), Err(Doubt::ZoneName));
+    }
+}

@@ -1,0 +1,274 @@
+//! Chooses the fields of app, time and response time: those that the user names, those of a known tool, or by their names and values.
+
+use super::tools::{APP_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
+use crate::cells::number::without_unit;
+use crate::cells::rules::{APP, CLOCK, KIND, TIME, VALUE, shown};
+use crate::cells::time::looks_like_time;
+use crate::mapping::{Mapping, Unit};
+
+/// Fields of a record that are looked at.
+pub const COLUMNS_MAX: usize = 2048;
+
+/// A field of an input.
+#[derive(Debug, Clone)]
+pub struct Column {
+    pub name: String,
+    /// One of its values; empty if none was seen.
+    pub sample: String,
+    /// How many of the first records have it; 0 where all have the same fields.
+    pub records: usize,
+}
+
+impl Column {
+    /// A field that all records have.
+    pub fn new(name: String, sample: String) -> Column {
+        Column { name, sample, records: 0 }
+    }
+}
+
+/// The fields that events are made of.
+#[derive(Debug, Clone)]
+pub struct Choice {
+    /// The program that has written the input, if it is known.
+    pub tool: Option<&'static str>,
+    /// The number of the column for each of the [cells](crate::cells::rules::Cells).
+    pub columns: [Option<usize>; 5],
+    /// Their names, fit for messages.
+    pub names: [String; 5],
+    /// `None` if each value names its own.
+    pub unit: Option<Unit>,
+    /// See [`Tool::only`].
+    pub kinds: &'static [&'static str],
+    /// Whether the response time was chosen by a part of its name alone.
+    pub is_vague: bool,
+}
+
+/// What people call an input, and why its fields cannot be chosen.
+pub type Unclear = (&'static str, String);
+
+/// The known tool that has these fields.
+pub fn tool_of(columns: &[Column]) -> Option<&'static Tool<'static>> {
+    let has = |name: &&str| name.is_empty() || columns.iter().any(|column| column.name == *name);
+    TOOLS.iter().find(|tool| tool.signs.iter().chain([&tool.time, &tool.value]).all(has))
+}
+
+/// Chooses the fields. The error says what is missing, and how to give it.
+pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) -> Result<Choice, String> {
+    let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
+    let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
+    let mut chosen = [None; 5];
+    chosen[KIND] = tool.and_then(|tool| of_tool(tool.only?.0));
+    chosen[VALUE] = fields.named(&mapping.value, "value")?;
+    chosen[APP] = fields.named(&mapping.app, "app")?;
+    (chosen[TIME], chosen[CLOCK]) = match (&mapping.time, tool.and_then(|tool| of_tool(tool.time))) {
+        (Some(name), _) => fields.named_time(name)?,
+        (None, Some(time)) => (Some(time), None),
+        (None, None) => fields.time(&chosen),
+    };
+    chosen[VALUE] = chosen[VALUE].or(tool.and_then(|tool| of_tool(tool.value))).or_else(|| fields.value(&chosen));
+    let vague = fields.vague_value(&chosen).filter(|_| chosen[VALUE].is_none());
+    chosen[VALUE] = chosen[VALUE].or(vague);
+    if mapping.fixed_app.is_none() {
+        let of_tool = tool.and_then(|tool| tool.app.iter().find_map(|name| of_tool(name)));
+        chosen[APP] = chosen[APP].or(of_tool).or_else(|| fields.app(&chosen));
+    }
+    let value = fields.check(&chosen)?;
+    let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
+    let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
+    let names = chosen.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
+    if unit.is_none() && !matches!(without_unit(&columns[value].sample), Some((_, Some(_)))) {
+        let (option, sample) = (mapping.voice.option("unit", "s|ms|us|ns"), shown(&columns[value].sample));
+        return Err(format!("nothing says in which unit {} is, such as {sample}: give {option}", names[VALUE]));
+    }
+    let kinds = tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds);
+    Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds, is_vague: vague.is_some() })
+}
+
+/// Whether headers have such a name.
+pub fn is_usual_name(name: &str) -> bool {
+    let Key { whole, unit, .. } = Key::of(name);
+    (unit.is_some() && !name.starts_with(|first: char| first.is_ascii_digit()))
+        || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
+}
+
+fn fit_name(name: &str) -> String {
+    let shown = shown(name);
+    shown[1..shown.len() - 1].to_owned()
+}
+
+/// A name without its case, its separators and its unit.
+struct Key {
+    whole: String,
+    /// Of a path such as `fields.duration`, the last part.
+    last: String,
+    unit: Option<Unit>,
+}
+
+impl Key {
+    fn of(name: &str) -> Key {
+        let (whole, unit) = stem(WRAPPERS.iter().find_map(|wrapper| name.strip_prefix(wrapper)).unwrap_or(name));
+        Key { whole, last: stem(name.rsplit('.').next().unwrap_or(name)).0, unit }
+    }
+}
+
+fn stem(name: &str) -> (String, Option<Unit>) {
+    let (mut spaced, mut is_after_lower) = (String::new(), false);
+    for letter in name.chars() {
+        if letter.is_uppercase() && is_after_lower {
+            spaced.push(' ');
+        }
+        spaced.extend(letter.to_lowercase());
+        is_after_lower = letter.is_lowercase();
+    }
+    let mut words: Vec<&str> =
+        spaced.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let unit = words.last().and_then(|word| Unit::named(word));
+    if unit.is_some() {
+        words.pop();
+        words.pop_if(|word| *word == "in");
+    }
+    (words.concat(), unit)
+}
+
+struct Fields<'a> {
+    columns: &'a [Column],
+    keys: Vec<Key>,
+    mapping: &'a Mapping,
+}
+
+type Chosen = [Option<usize>; 5];
+
+impl Fields<'_> {
+    /// The column that the user names: exactly, in another case, or by its number from 1.
+    fn find(&self, name: &str) -> Option<usize> {
+        let by = |is_it: &dyn Fn(&str) -> bool| self.columns.iter().position(|column| is_it(&column.name));
+        let by_number = || name.parse::<usize>().ok()?.checked_sub(1).filter(|number| *number < self.columns.len());
+        by(&|known| known == name).or_else(|| by(&|known| known.eq_ignore_ascii_case(name.trim()))).or_else(by_number)
+    }
+
+    fn named(&self, name: &Option<String>, option: &str) -> Result<Option<usize>, String> {
+        name.as_ref().map(|name| self.find(name).ok_or_else(|| self.unknown(name, option))).transpose()
+    }
+
+    fn named_time(&self, name: &str) -> Result<(Option<usize>, Option<usize>), String> {
+        // A bare `+` in a query string arrives as a space.
+        let pair = name.split_once('+').or(name.split_once(' '));
+        let pair = pair.and_then(|(date, clock)| Some((Some(self.find(date)?), Some(self.find(clock)?))));
+        self.find(name).map(|time| (Some(time), None)).or(pair).ok_or_else(|| self.unknown(name, "time"))
+    }
+
+    fn unknown(&self, name: &str, option: &str) -> String {
+        let (voice, name) = (self.mapping.voice, fit_name(name));
+        let fixed = format!(". If that is the app of all events, give {}", voice.option("fixed-app", &name));
+        let fixed = if option == "app" { &fixed } else { "" };
+        format!("{} names none of its fields, which are {}{fixed}", voice.option(option, &name), self.listed())
+    }
+
+    fn listed(&self) -> String {
+        const LISTED_MAX: usize = 30;
+        let names = self.columns.iter().filter(|column| !column.name.is_empty()).map(|column| fit_name(&column.name));
+        let more = (self.columns.len() > LISTED_MAX).then(|| "…".to_owned());
+        names.take(LISTED_MAX).chain(more).collect::<Vec<_>>().join(", ")
+    }
+
+    fn free<'c>(&self, chosen: &'c Chosen) -> impl Iterator<Item = usize> + use<'c> {
+        (0..self.columns.len()).filter(|column| !chosen.contains(&Some(*column)))
+    }
+
+    /// The free column with the likeliest of these names. One that few records have comes last, like that of a line at a program's
+    /// start; one within another comes after the record's own, like `db.duration`.
+    fn likeliest(&self, names: &[&str], chosen: &Chosen, fits: impl Fn(usize) -> bool) -> Option<usize> {
+        let rank = |column: usize| {
+            let Key { whole, last, unit } = &self.keys[column];
+            let place = |key: &str| names.iter().position(|name| *name == key);
+            Some((place(whole).is_none(), place(whole).or_else(|| place(last))?, unit.is_none(), column))
+        };
+        let ranked: Vec<_> = self.free(chosen).filter_map(rank).filter(|(.., column)| fits(*column)).collect();
+        let records = |column: usize| self.columns[column].records;
+        let most = ranked.iter().map(|(.., column)| records(*column)).max()?;
+        // Requests may be a small part of a log.
+        let most = chosen[VALUE].map_or(most, |value| most.min(records(value)));
+        let is_rare = |column: usize| records(column) < most && records(column) <= (most / 10).max(1);
+        ranked.into_iter().filter(|(.., column)| !is_rare(*column)).min().map(|(.., column)| column)
+    }
+
+    fn time(&self, chosen: &Chosen) -> (Option<usize>, Option<usize>) {
+        let sample = |column: usize| self.columns[column].sample.as_str();
+        let is_time = |column: usize| looks_like_time(sample(column));
+        if let Some(time) = self.likeliest(TIME_NAMES, chosen, is_time) {
+            return (Some(time), None);
+        }
+        let is_pair = |date: &usize| {
+            !chosen.contains(&Some(date + 1))
+                && self.columns.get(date + 1).is_some_and(|clock| clock.sample.contains(':'))
+                && looks_like_time(&format!("{} {}", sample(*date), sample(date + 1)))
+        };
+        if let Some(date) = only(self.free(chosen).filter(is_pair)) {
+            return (Some(date), Some(date + 1));
+        }
+        // A large number alone may be anything. A name without a fitting value is taken, so that the refusal says what is wrong.
+        let spelled = only(self.free(chosen).filter(|column| sample(*column).contains(':') && is_time(*column)));
+        (spelled.or_else(|| self.likeliest(TIME_NAMES, chosen, |column| self.keys[column].unit.is_none())), None)
+    }
+
+    fn value(&self, chosen: &Chosen) -> Option<usize> {
+        self.likeliest(VALUE_NAMES, chosen, |column| !self.columns[column].sample.contains(':'))
+    }
+
+    /// The only column with a unit, if its name has a word for a response time, or nothing else: `timeout_ms` has a unit, too.
+    fn vague_value(&self, chosen: &Chosen) -> Option<usize> {
+        let has_unit = |column: &usize| {
+            let Column { name, sample, .. } = &self.columns[*column];
+            self.keys[*column].unit.is_some()
+                && !name.starts_with(|first: char| first.is_ascii_digit())
+                && !looks_like_time(sample)
+        };
+        only(self.free(chosen).filter(has_unit)).filter(|column| {
+            let name = &self.keys[*column].whole;
+            name.is_empty() || (VALUE_WORDS.iter().any(|word| name.contains(word)) && !name.contains("timeout"))
+        })
+    }
+
+    fn app(&self, chosen: &Chosen) -> Option<usize> {
+        let rest = || only(self.free(chosen).filter(|column| !self.columns[*column].name.is_empty()));
+        let is_text = |column: &usize| {
+            self.columns[*column].sample.starts_with(|first: char| first.is_alphabetic() || first == '/')
+        };
+        self.likeliest(APP_NAMES, chosen, |_| true).or_else(|| rest().filter(is_text))
+    }
+
+    /// Returns the column of the response time, if all that an event needs is chosen and clear.
+    fn check(&self, chosen: &Chosen) -> Result<usize, String> {
+        let voice = self.mapping.voice;
+        let app = format!("{} or {}", voice.option("app", "FIELD"), voice.option("fixed-app", "NAME"));
+        let needs = [
+            (chosen[APP].is_none() && self.mapping.fixed_app.is_none(), "the app", app),
+            (chosen[TIME].is_none(), "the time", voice.option("time", "FIELD")),
+            (chosen[VALUE].is_none(), "the response time", voice.option("value", "FIELD")),
+        ];
+        let (parts, options): (Vec<_>, Vec<_>) =
+            needs.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, part, option)| (part, option)).unzip();
+        let Some(value) = chosen[VALUE].filter(|_| parts.is_empty()) else {
+            let (parts, options) = (parts.join(" or "), options.join(", "));
+            return Err(format!(
+                "none of its fields is known as {parts}: give {options}. The fields are {}",
+                self.listed()
+            ));
+        };
+        let is_repeated = |column: &&Column| self.columns.iter().filter(|other| other.name == column.name).count() > 1;
+        let guessed = [(APP, &self.mapping.app), (TIME, &self.mapping.time), (VALUE, &self.mapping.value)];
+        let by_name =
+            guessed.into_iter().filter(|(_, given)| given.as_ref().is_none_or(|name| name.parse::<usize>().is_err()));
+        match by_name.filter_map(|(place, _)| Some(&self.columns[chosen[place]?])).find(is_repeated) {
+            Some(column) => Err(format!(
+                "several columns are called {}: give the number of the one that is meant",
+                shown(&column.name)
+            )),
+            None => Ok(value),
+        }
+    }
+}
+
+fn only(mut columns: impl Iterator<Item = usize>) -> Option<usize> {
+    columns.next().filter(|_| columns.next().is_none())
+}

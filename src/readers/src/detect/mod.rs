@@ -1,0 +1,407 @@
+//! Finds out from the head of an input what it is, and whether it can be read.
+
+pub mod columns;
+pub mod tools;
+pub mod unsupported;
+
+use super::layout::{Layout, Shape, lines};
+use super::mapping::Mapping;
+use crate::Reason;
+use crate::cells::rules::{VALUE, shown};
+use crate::detect::unsupported as stranger;
+use crate::formats::objects::Objects;
+use crate::formats::table::HEADER_LINES_MAX;
+use crate::formats::{access_log, gatling, jmeter_xml, objects, otlp, table};
+use crate::ndjson::exact_line;
+use crate::stages::encoding::{CarriageReturns, Utf16, text};
+use crate::stages::json_values::JsonValues;
+use crate::stages::{Stage, Staged};
+use crate::syntax::BYTE_ORDER_MARK;
+use columns::{Choice, Unclear, choose, tool_of};
+use hourmark_model::domain::TimeLimits;
+use serde::de::IgnoredAny;
+use std::borrow::Cow;
+use std::io::Read;
+
+/// Bytes at the start of an input that decide what it is.
+pub const HEAD_BYTES: usize = 1 << 20;
+
+/// Lines that are looked at for their form, and at most, if those do not have all fields.
+const SAMPLED: usize = 100;
+const SAMPLED_MAX: usize = 5000;
+
+/// So many usual lines are refused one by one even if none is an event: that is no flood, and says more than one message.
+const FEW: usize = 20;
+
+/// Why an input is not read: what it seems to be, and what to do.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{message}")]
+pub struct Unread {
+    /// Begins with "it", in lower case.
+    pub message: String,
+    /// How it would be read if its later lines were worth trying; `None` if nothing of it is known.
+    pub plan: Option<Box<Plan>>,
+}
+
+impl Unread {
+    fn new(what: &str) -> Unread {
+        Unread { message: format!("it seems to be {what}"), plan: None }
+    }
+
+    fn unclear((name, why): Unclear) -> Unread {
+        Unread::new(&format!("{name}, but {why}"))
+    }
+}
+
+/// How an input is read. By default as the usual lines.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    steps: Vec<Step>,
+    /// The form of the lines that [`Plan::lines`] gives.
+    pub layout: Layout,
+    /// What people call the input; empty for the usual lines.
+    pub name: String,
+    /// Whether the head has an event. If not, more of a live input may lead to another plan.
+    pub has_event: bool,
+    /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
+    pub vague: Option<String>,
+}
+
+/// The whole records at the start of some lines.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// One a line.
+    pub lines: Vec<u8>,
+    /// The bytes that they take in the input.
+    pub used: usize,
+    /// Whether a header with other columns follows them.
+    pub is_before_header: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Utf16(Utf16),
+    CarriageReturns,
+    JsonValues { opens_envelopes: bool },
+    Spans,
+    Samples,
+    GatlingRecords,
+}
+
+impl Step {
+    fn stage(self) -> Box<dyn Stage> {
+        match self {
+            Step::Utf16(stage) => Box::new(stage),
+            Step::CarriageReturns => Box::new(CarriageReturns::default()),
+            Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),
+            Step::Spans => Box::new(otlp::Spans::default()),
+            Step::Samples => Box::new(jmeter_xml::Samples::default()),
+            Step::GatlingRecords => Box::new(gatling::Records::default()),
+        }
+    }
+}
+
+impl Plan {
+    /// The input, from its first byte, as one record a line.
+    pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
+        let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
+        let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
+        stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
+    }
+
+    /// Whether the input has one record a line as it is, so that it can be read from any of them on.
+    pub fn is_by_lines(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
+    pub fn records(&self, input: &[u8], is_end: bool) -> Records {
+        let mut lines = Vec::new();
+        match self.layout.rows().map(|mut stage| stage.step(input, is_end, &mut lines)) {
+            Some(Ok(used)) => Records { lines, used, is_before_header: false },
+            Some(Err(_)) => {
+                let ends = memchr::memchr_iter(b'\n', input).take(memchr::memchr_iter(b'\n', &lines).count());
+                Records { used: ends.last().map_or(0, |end| end + 1), lines, is_before_header: true }
+            }
+            None => Records { lines: input.to_vec(), used: input.len(), is_before_header: false },
+        }
+    }
+
+    /// What is recognised, in words; `None` for the usual lines.
+    pub fn describe(&self) -> Option<String> {
+        let in_utf16 = if matches!(self.steps.first(), Some(Step::Utf16(_))) { " in UTF-16" } else { "" };
+        let name = if self.name.is_empty() { "NDJSON" } else { &self.name };
+        match self.layout.describe() {
+            Some(fields) => Some(format!("{name}{in_utf16}: {fields}")),
+            None => (!self.steps.is_empty()).then(|| format!("{name}{in_utf16}")),
+        }
+    }
+}
+
+/// The head of an input, after some steps.
+#[derive(Clone)]
+struct Head<'a> {
+    bytes: Cow<'a, [u8]>,
+    /// Whether the input ends with it.
+    is_whole: bool,
+    steps: Vec<Step>,
+    mapping: &'a Mapping,
+}
+
+/// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
+pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, Unread> {
+    if gatling::is_binary(head) {
+        return Head::new(head, is_whole, mapping).after(Step::GatlingRecords)?.objects("Gatling");
+    }
+    if let Some(what) = stranger::by_magic(head) {
+        return Err(Unread::new(what));
+    }
+    let mut head = Head::new(head, is_whole, mapping).decoded()?;
+    if CarriageReturns::end_lines_of(&head.bytes) {
+        head = head.after(Step::CarriageReturns)?;
+    }
+    head.text().map_err(|unread| match stranger::by_words(&head.bytes) {
+        Some(what) if unread.plan.is_none() => Unread::new(what),
+        _ => unread,
+    })
+}
+
+/// Like [`recognise`] for an input that is declared to be NDJSON: each line is judged alone, and has the usual names unless the mapping
+/// gives others or a known program has written it.
+pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, Unread> {
+    let head = Head::new(head, is_whole, mapping).decoded()?;
+    if otlp::is_traces(head.start()) {
+        return head.spans();
+    }
+    let is_of_tool = || objects::columns(head.lines().take(SAMPLED)).is_some_and(|columns| tool_of(&columns).is_some());
+    if head.mapping.is_empty() && (head.lines().any(has_own_names) || !is_of_tool()) {
+        Ok(head.usual(""))
+    } else {
+        head.objects("")
+    }
+}
+
+/// Whether a line is an object with the three fields of the usual lines, whatever their values are.
+pub fn has_own_names(line: &[u8]) -> bool {
+    match exact_line(line, &TimeLimits::NONE) {
+        Ok(event) => event.is_some(),
+        Err(Reason::MissingField(_)) => false,
+        Err(reason) => reason.field().is_some(),
+    }
+}
+
+impl<'a> Head<'a> {
+    fn new(bytes: &'a [u8], is_whole: bool, mapping: &'a Mapping) -> Head<'a> {
+        let is_whole = is_whole && bytes.len() <= HEAD_BYTES;
+        Head { bytes: Cow::Borrowed(&bytes[..bytes.len().min(HEAD_BYTES)]), is_whole, steps: Vec::new(), mapping }
+    }
+
+    fn after(&self, step: Step) -> Result<Head<'a>, Unread> {
+        let mut bytes = Vec::new();
+        if let Err(error) = step.stage().step(&self.bytes, self.is_whole, &mut bytes) {
+            return Err(Unread { message: format!("it cannot be read: {error}"), plan: None });
+        }
+        Ok(Head { bytes: Cow::Owned(bytes), steps: [&self.steps[..], &[step]].concat(), ..*self })
+    }
+
+    fn decoded(self) -> Result<Head<'a>, Unread> {
+        Utf16::of(&self.bytes).map_or_else(|| Ok(self.clone()), |stage| self.after(Step::Utf16(stage)))
+    }
+
+    fn start(&self) -> &[u8] {
+        self.bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.bytes).trim_ascii_start()
+    }
+
+    /// Without a last line that is cut short.
+    fn whole_lines(&self) -> &[u8] {
+        if self.is_whole {
+            &self.bytes
+        } else {
+            &self.bytes[..memchr::memrchr(b'\n', &self.bytes).map_or(0, |end| end + 1)]
+        }
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &[u8]> + Clone {
+        lines(self.whole_lines()).map(|(_, line)| line)
+    }
+
+    fn text(&self) -> Result<Plan, Unread> {
+        let sample: Vec<&[u8]> = self.lines().take(SAMPLED).collect();
+        let own = sample.iter().filter(|line| has_own_names(line)).count();
+        if own > 0 && 2 * own >= sample.len() {
+            return self.objects("");
+        }
+        match self.start() {
+            [b'<', ..] if jmeter_xml::is_results(self.start()) => self.after(Step::Samples)?.objects("JMeter"),
+            [b'{', ..] if otlp::is_traces(self.start()) => self.spans(),
+            [b'{' | 0x1E, ..] => self.json(),
+            [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[' | b']', ..] | []) => {
+                self.after(Step::JsonValues { opens_envelopes: false })?.objects("a JSON array")
+            }
+            _ if sample.is_empty() && stranger::by_words(&self.bytes).is_none() => Ok(self.usual("")),
+            _ => self.words(&sample),
+        }
+    }
+
+    fn spans(&self) -> Result<Plan, Unread> {
+        let mut head = self.after(Step::JsonValues { opens_envelopes: false })?.after(Step::Spans)?;
+        if head.lines().next().is_some() {
+            return head.objects("OTLP spans");
+        }
+        // The first document goes on after the head, or has no request. The fields are known all the same.
+        let example = r#"{"service.name":"a","name":"a","startTimeUnixNano":0,"duration_ns":0}"#;
+        let app = self.mapping.app.as_ref().filter(|app| !example.contains(&format!("\"{app}\"")));
+        let attribute = app.map_or(String::new(), |app| format!("{}:\"a\",", serde_json::Value::from(app.as_str())));
+        head.bytes = Cow::Owned(format!("{{{attribute}{}\n", &example[1..]).into_bytes());
+        head.objects("OTLP spans").map(|plan| Plan { has_event: false, ..plan })
+    }
+
+    /// An input that begins with an object.
+    fn json(&self) -> Result<Plan, Unread> {
+        let mut values = serde_json::Deserializer::from_slice(self.start()).into_iter::<IgnoredAny>();
+        let is_by_lines = match values.next() {
+            Some(Ok(_)) => {
+                let (first, rest) = self.start().split_at(values.byte_offset());
+                !first.contains(&b'\n')
+                    && !matches!(rest.iter().find(|byte| !matches!(byte, b' ' | b'\t')), Some(b'{' | b','))
+            }
+            // A broken first line of NDJSON is more than a brace.
+            _ => self.start()[0] == b'{' && self.lines().next().is_some_and(|line| line.trim_ascii().len() > 1),
+        };
+        let plain = match is_by_lines {
+            true => self.objects(""),
+            false => self.after(Step::JsonValues { opens_envelopes: false })?.objects("JSON objects"),
+        };
+        if plain.as_ref().is_ok_and(|plan| plan.has_event || !plan.layout.is_usual()) {
+            return plain;
+        }
+        let opened = self.after(Step::JsonValues { opens_envelopes: true })?;
+        let has_list = opened.bytes.len() > 1 && memchr::memmem::find(&self.bytes, b"[").is_some();
+        match opened.objects("an array within JSON") {
+            Ok(plan) if has_list && plan.has_event => Ok(plan),
+            // One object that has many is an envelope, and the message is about those.
+            Err(unread) if has_list && self.after(Step::JsonValues { opens_envelopes: false })?.is_envelope() => {
+                Err(unread)
+            }
+            _ => plain,
+        }
+    }
+
+    /// Whether the first line goes on after the head, or has an array of objects and few other fields.
+    fn is_envelope(&self) -> bool {
+        let Some(first) = self.lines().next().map(text) else { return true };
+        let (mut has_list, mut others) = (false, 0);
+        objects::entries(&first, &mut |_, value| match value.strip_prefix('[').map(str::trim_start) {
+            Some(elements) if elements.starts_with('{') => has_list = true,
+            _ => others += 1,
+        });
+        has_list && others < 3
+    }
+
+    fn usual(&self, name: &str) -> Plan {
+        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
+        Plan { steps: self.steps.clone(), layout: Layout::default(), name: name.to_owned(), has_event, vague: None }
+    }
+
+    /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
+    fn objects(&self, name: &'static str) -> Result<Plan, Unread> {
+        let is_few = self.lines().nth(FEW).is_none();
+        if self.lines().next().is_none() || (self.mapping.is_empty() && self.lines().any(has_own_names)) {
+            let plan = self.usual(name);
+            return if plan.has_event || is_few { Ok(plan) } else { self.tried(plan) };
+        }
+        let shown_name = if name.is_empty() { "NDJSON" } else { name };
+        let mut why = None;
+        for count in [SAMPLED, SAMPLED_MAX] {
+            let Some(columns) = objects::columns(self.lines().take(count)).filter(|columns| !columns.is_empty()) else {
+                continue;
+            };
+            let own = columns
+                .iter()
+                .filter(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
+            match choose(&columns, tool_of(&columns), self.mapping) {
+                Ok(choice) => return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name),
+                Err(_) if is_few && self.mapping.is_empty() && own.count() == columns.len() => {
+                    return Ok(self.usual(name));
+                }
+                Err(unclear) => why = Some(unclear),
+            }
+        }
+        match why {
+            Some(why) => Err(Unread::unclear((shown_name, why))),
+            None if is_few && self.mapping.is_empty() => Ok(self.usual(name)),
+            None => self.tried(self.usual(name)),
+        }
+    }
+
+    /// An input that is not JSON from its first byte on.
+    fn words(&self, sample: &[&[u8]]) -> Result<Plan, Unread> {
+        if let Some(columns) = gatling::columns(self.lines()) {
+            let choice =
+                choose(&columns, tool_of(&columns), self.mapping).map_err(|why| Unread::unclear(("Gatling", why)))?;
+            return self.mapped(Shape::Gatling(choice.columns), &choice, "Gatling");
+        }
+        let table = match table::recognise(&sample[..sample.len().min(HEADER_LINES_MAX + 10)], self.mapping) {
+            Some(Ok((table, choice))) => {
+                let name = table.name();
+                return self.mapped(Shape::Table(table), &choice, name);
+            }
+            Some(Err(unclear)) => Some(unclear),
+            None => None,
+        };
+        let log = match access_log::recognise(sample, self.mapping) {
+            Some(Ok((log, choice))) => return self.mapped(Shape::AccessLog(log), &choice, "an access log"),
+            Some(Err(unclear)) => Some(unclear),
+            None => None,
+        };
+        // Programs print a banner before their lines of JSON.
+        if self.lines().any(|line| line.starts_with(b"{\""))
+            && let Ok(plan) = self.objects("")
+            && plan.has_event
+        {
+            return Ok(plan);
+        }
+        Err(log.or(table).map(Unread::unclear).unwrap_or_else(|| {
+            let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
+            let what = if self.start().starts_with(b"<") {
+                "XML that is not JMeter's results"
+            } else {
+                "text of an unknown form"
+            };
+            Unread::new(&format!("{what}, which begins with {first}: send JSON, CSV with a header, or an access log"))
+        }))
+    }
+
+    fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, Unread> {
+        let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
+        let layout = Layout::new(shape, choice, self.mapping, self.whole_lines());
+        self.tried(Plan {
+            steps: self.steps.clone(),
+            layout,
+            name: choice.tool.unwrap_or(name).to_owned(),
+            has_event: false,
+            vague,
+        })
+    }
+
+    /// The plan, unless it refuses lines of the head and finds no event in it.
+    fn tried(&self, mut plan: Plan) -> Result<Plan, Unread> {
+        // As if it ended here: an open quote in the first row must not hide the events below it.
+        let records = plan.records(self.whole_lines(), true).lines;
+        // Most inputs show an event in their first lines.
+        let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
+        plan.has_event = start.is_some_and(|start| plan.layout.encode(start).events > 0);
+        if plan.has_event {
+            return Ok(plan);
+        }
+        let encoded = plan.layout.encode(&records);
+        plan.has_event = encoded.events > 0;
+        let Some(&(line, reason)) = encoded.rejections.listed.first().filter(|_| !plan.has_event) else {
+            return Ok(plan);
+        };
+        let (what, why) = (plan.describe().unwrap_or("NDJSON".to_owned()), encoded.rejections.message(line, reason));
+        let what = what.split_once(": ").map_or(what.clone(), |(name, fields)| format!("{name} ({fields})"));
+        let message = format!("it seems to be {what}, but none of its first lines is an event. Line {line}: {why}");
+        Err(Unread { message, plan: Some(Box::new(plan)) })
+    }
+}

@@ -1,0 +1,184 @@
+//! Gatling's `simulation.log`: lines with tabs, or the binary records of its newer versions.
+
+use crate::Reason;
+use crate::cells::rules::{Cell, Flaw};
+use crate::detect::columns::Column;
+use crate::stages::encoding::text;
+use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
+use hourmark_model::domain::APP_ID_BYTES_MAX;
+use std::borrow::Cow;
+use std::io;
+
+const FIELDS: [&str; 5] = ["request", "group", "start", "elapsed_ms", "status"];
+const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", b"ASSERTION\t"];
+
+/// The fields of a log of lines; `None` if none of these lines is a request of Gatling.
+pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
+    let fields = lines.find_map(|line| fields(line).ok()?)?;
+    let column = |(name, cell): (&str, Cell<'_>)| Column::new(name.to_owned(), text(&cell).into_owned());
+    Some(FIELDS.into_iter().zip(fields).map(column).collect())
+}
+
+/// The [`FIELDS`] of a line; `None` for a record that is no request.
+pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, Flaw> {
+    if OTHER_RECORDS.iter().any(|start| line.starts_with(start)) {
+        return Ok(None);
+    }
+    // Versions differ in what stands before the group.
+    let parts: Vec<&[u8]> = line.split(|byte| *byte == b'\t').take(10).collect();
+    let number = |digits: &[u8]| std::str::from_utf8(digits).ok()?.parse::<i64>().ok();
+    let request = parts.windows(5).skip(1).find_map(|parts| {
+        let &[group, name, start, end, status @ (b"OK" | b"KO")] = parts else { return None };
+        let elapsed = Cow::Owned(number(end)?.checked_sub(number(start)?)?.to_string().into_bytes());
+        Some([Cow::Borrowed(name), Cow::Borrowed(group), Cow::Borrowed(start), elapsed, Cow::Borrowed(status)])
+    });
+    let request = request.filter(|_| parts[0] == b"REQUEST");
+    request.map(Some).ok_or_else(|| Flaw::new(Reason::InvalidRow, "the line is no whole record of Gatling"))
+}
+
+/// Whether bytes begin like a binary log: with the record of the run, and a version in it.
+pub fn is_binary(head: &[u8]) -> bool {
+    matches!(head, [0, 0, 0, 0, 5..=40, b'3'..=b'9', b'.', ..])
+}
+
+/// The stage that makes a line of JSON of each request in a binary log.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// The start of the run; other times count from it.
+    start_ms: i64,
+    /// The log has each text once, and its number from then on.
+    texts: Vec<String>,
+    texts_bytes: usize,
+}
+
+/// Why a record was not read.
+enum Stop {
+    Incomplete,
+    Damaged,
+}
+
+impl Stage for Records {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let mut rest = input;
+        while !rest.is_empty() {
+            let (mut bytes, known) = (Bytes(rest), (self.texts.len(), self.texts_bytes));
+            match self.record(&mut bytes, out) {
+                Ok(()) => rest = bytes.0,
+                Err(Stop::Damaged) => {
+                    return Err(invalid("it is damaged, or of a version of Gatling with other records"));
+                }
+                Err(Stop::Incomplete) => {
+                    self.texts.truncate(known.0);
+                    self.texts_bytes = known.1;
+                    if is_end {
+                        // A line that is refused, and says that the input ends in the middle of a value.
+                        out.extend_from_slice(b"{\n");
+                    }
+                    break;
+                }
+            }
+            if self.texts_bytes > HELD_BYTES_MAX {
+                return Err(invalid("it has more than 64 MiB of different names and messages"));
+            }
+        }
+        Ok(input.len() - rest.len())
+    }
+}
+
+impl Records {
+    fn record(&mut self, bytes: &mut Bytes<'_>, out: &mut Vec<u8>) -> Result<(), Stop> {
+        match bytes.take(1)?[0] {
+            0 => self.run(bytes),
+            1 => self.request(bytes, out),
+            // A user: scenario, whether it starts, time.
+            2 => bytes.take(9).map(drop),
+            // A group: start, end, sum of its response times, status.
+            3 => self.group(bytes).and_then(|_| bytes.take(13).map(drop)),
+            // An error: message, time.
+            4 => self.text(bytes).and_then(|_| bytes.take(4).map(drop)),
+            _ => Err(Stop::Damaged),
+        }
+    }
+
+    fn run(&mut self, bytes: &mut Bytes<'_>) -> Result<(), Stop> {
+        let (_version, _simulation) = (bytes.text()?, bytes.text()?);
+        let start_ms = i64::from_be_bytes(bytes.array()?);
+        let _description = bytes.text()?;
+        for _scenario in 0..bytes.count()? {
+            bytes.text()?;
+        }
+        for _assertion in 0..bytes.count()? {
+            let length = bytes.count()?;
+            bytes.take(length)?;
+        }
+        *self = Records { start_ms, ..Records::default() };
+        Ok(())
+    }
+
+    fn request(&mut self, bytes: &mut Bytes<'_>, out: &mut Vec<u8>) -> Result<(), Stop> {
+        let (group, name) = (self.group(bytes)?, self.text(bytes)?);
+        let (start, end) = (i64::from(bytes.number()?), i64::from(bytes.number()?));
+        let status = if bytes.take(1)?[0] == 0 { "KO" } else { "OK" };
+        let _message = self.text(bytes)?;
+        out.extend_from_slice(b"{\"request\":");
+        put_json_string(out, &self.texts[name]);
+        out.extend_from_slice(b",\"group\":");
+        put_json_string(out, group.map_or("", |group| &self.texts[group]));
+        let (time, elapsed) = (self.start_ms.saturating_add(start), end - start);
+        out.extend(format!(",\"start\":{time},\"elapsed_ms\":{elapsed},\"status\":\"{status}\"}}\n").bytes());
+        Ok(())
+    }
+
+    /// The innermost group.
+    fn group(&mut self, bytes: &mut Bytes<'_>) -> Result<Option<usize>, Stop> {
+        (0..bytes.count()?).try_fold(None, |_, _| self.text(bytes).map(Some))
+    }
+
+    /// The place of a text in `texts`.
+    fn text(&mut self, bytes: &mut Bytes<'_>) -> Result<usize, Stop> {
+        let number = bytes.number()?;
+        let place = (number.unsigned_abs() as usize).checked_sub(1).ok_or(Stop::Damaged)?;
+        if number > 0 && place == self.texts.len() {
+            let text = bytes.text()?;
+            self.texts_bytes += text.len() + size_of::<String>();
+            self.texts.push(text);
+            return Ok(place);
+        }
+        if number < 0 && place < self.texts.len() { Ok(place) } else { Err(Stop::Damaged) }
+    }
+}
+
+/// What is left of the input. Numbers are big-endian.
+struct Bytes<'a>(&'a [u8]);
+
+impl<'a> Bytes<'a> {
+    fn take(&mut self, length: usize) -> Result<&'a [u8], Stop> {
+        self.0.split_off(..length).ok_or(Stop::Incomplete)
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], Stop> {
+        self.take(N)?.try_into().map_err(|_| Stop::Incomplete)
+    }
+
+    fn number(&mut self) -> Result<i32, Stop> {
+        self.array().map(i32::from_be_bytes)
+    }
+
+    fn count(&mut self) -> Result<usize, Stop> {
+        usize::try_from(self.number()?).ok().filter(|count| *count <= 1 << 20).ok_or(Stop::Damaged)
+    }
+
+    /// A string as the JVM holds it, Latin-1 or UTF-16. One more letter than an app may have is enough to have it refused.
+    fn text(&mut self) -> Result<String, Stop> {
+        let length = self.count()?;
+        let (bytes, kept) = (self.take(length)?, APP_ID_BYTES_MAX + 1);
+        match if length == 0 { 0 } else { self.take(1)?[0] } {
+            0 => Ok(bytes.iter().take(kept).map(|byte| char::from(*byte)).collect()),
+            1 => {
+                let units = bytes.as_chunks::<2>().0.iter().map(|pair| u16::from_le_bytes(*pair));
+                Ok(char::decode_utf16(units).take(kept).map(|letter| letter.unwrap_or('\0')).collect())
+            }
+            _ => Err(Stop::Damaged),
+        }
+    }
+}

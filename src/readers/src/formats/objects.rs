@@ -1,0 +1,147 @@
+//! Finds cells in lines of JSON objects. A field within another is named by its path, such as `data.tags.name`.
+
+use crate::cells::rules::{APP, CLOCK, Cells, Flaw, TIME};
+use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
+use crate::{Field, Reason, syntax};
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// How deep fields are looked for, and how long their paths may be.
+const DEPTH_MAX: usize = 6;
+const PATH_BYTES_MAX: usize = 256;
+
+/// The paths of the cells.
+#[derive(Debug, Clone)]
+pub struct Objects {
+    paths: [Option<String>; 5],
+}
+
+impl Objects {
+    pub fn new(columns: &[Column], choice: &Choice) -> Objects {
+        Objects { paths: choice.columns.map(|column| column.map(|column| columns[column].name.clone())) }
+    }
+
+    /// The cells of a line.
+    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, Flaw> {
+        let mut found = Found::default();
+        let paths = self.paths.each_ref().map(Option::as_deref);
+        if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, &mut found)) {
+            let Some(place) = found.repeated else { return Ok(found.cells.map(Option::unwrap_or_default)) };
+            let field = match place {
+                APP => Field::AppId,
+                TIME | CLOCK => Field::Timestamp,
+                _ => Field::ResponseTime,
+            };
+            let name = paths[place].unwrap_or_default();
+            return Err(Flaw::new(Reason::DuplicateField(field), format!("{name} stands there more than once")));
+        }
+        let reason = if std::str::from_utf8(line).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
+        Err(match syntax::explain(line) {
+            Some(why) => Flaw::new(reason, format!("the line is not one JSON value: {why}")),
+            None => Flaw::new(Reason::NotAnObject, Reason::NotAnObject.to_string()),
+        })
+    }
+}
+
+#[derive(Default)]
+struct Found<'a> {
+    cells: [Option<Cow<'a, [u8]>>; 5],
+    repeated: Option<usize>,
+}
+
+/// Looks for paths in an object; false if it is none.
+fn find<'a>(object: &'a str, paths: [Option<&str>; 5], found: &mut Found<'a>) -> bool {
+    entries(object, &mut |name, value| {
+        let rests = paths.map(|path| path?.strip_prefix(name));
+        for place in (0..rests.len()).filter(|place| rests[*place] == Some("")) {
+            let cell = match scalar(value) {
+                Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+                Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+            };
+            if found.cells[place].replace(cell).is_some() {
+                found.repeated = Some(place);
+            }
+        }
+        let within = rests.map(|rest| rest?.strip_prefix('.'));
+        if within.iter().any(Option::is_some) {
+            find(value, within, found);
+        }
+    })
+}
+
+/// The text of a string, a number as it is written, nothing for all else.
+pub fn scalar(value: &str) -> Cow<'_, str> {
+    match value.as_bytes() {
+        [b'"', ..] if value.contains('\\') => Cow::Owned(serde_json::from_str(value).unwrap_or_default()),
+        [b'"', .., b'"'] => Cow::Borrowed(&value[1..value.len() - 1]),
+        [b'-' | b'0'..=b'9', ..] => Cow::Borrowed(value),
+        _ => Cow::Borrowed(""),
+    }
+}
+
+/// The fields that these lines have, in the order in which they first occur; `None` if no line is an object.
+pub fn columns<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
+    let (mut columns, mut numbers) = (Vec::<Column>::new(), BTreeMap::new());
+    let mut add = |path: &str, value: &str| match numbers.get(path) {
+        None if columns.len() < COLUMNS_MAX => {
+            numbers.insert(path.to_owned(), columns.len());
+            columns.push(Column { name: path.to_owned(), sample: scalar(value).into_owned(), records: 1 });
+        }
+        Some(&number) => {
+            columns[number].records += 1;
+            if columns[number].sample.is_empty() {
+                columns[number].sample = scalar(value).into_owned();
+            }
+        }
+        None => {}
+    };
+    let objects = lines.filter_map(|line| std::str::from_utf8(line).ok()).filter(|line| leaves(line, "", 1, &mut add));
+    (objects.count() > 0).then_some(columns)
+}
+
+fn leaves(object: &str, prefix: &str, depth: usize, add: &mut dyn FnMut(&str, &str)) -> bool {
+    entries(object, &mut |name, value| match value.as_bytes().first() {
+        _ if prefix.len() + name.len() > PATH_BYTES_MAX => {}
+        Some(b'{') if depth < DEPTH_MAX => drop(leaves(value, &format!("{prefix}{name}."), depth + 1, add)),
+        Some(b'{' | b'[') => {}
+        _ => add(&format!("{prefix}{name}"), value),
+    })
+}
+
+/// Calls `each` with the name and the JSON of every field; false if the text is not one object.
+pub fn entries<'a>(object: &'a str, each: &mut dyn FnMut(&str, &'a str)) -> bool {
+    let mut json = serde_json::Deserializer::from_str(object);
+    json.deserialize_map(Each(each)).and_then(|()| json.end()).is_ok()
+}
+
+/// Calls `each` with the JSON of every element, if the text is an array.
+pub fn elements<'a>(array: &'a str, each: &mut dyn FnMut(&'a str)) {
+    let _ = serde_json::Deserializer::from_str(array).deserialize_seq(Each(&mut |_, element| each(element)));
+}
+
+struct Each<'f, 'a>(&'f mut dyn FnMut(&str, &'a str));
+
+impl<'a> Visitor<'a> for Each<'_, 'a> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object or an array")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<(), A::Error> {
+        while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
+            (self.0)(&scalar(name.get()), value.get());
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, mut array: A) -> Result<(), A::Error> {
+        while let Some(element) = array.next_element::<&'a RawValue>()? {
+            (self.0)("", element.get());
+        }
+        Ok(())
+    }
+}

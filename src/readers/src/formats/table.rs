@@ -1,0 +1,337 @@
+//! CSV and its kin: finds the header and the separator, and the cells of a row.
+//!
+//! Rows are split here, and not by a library for CSV: those take a stray quote for the start of a cell of many lines, which swallows the
+//! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
+
+use crate::Reason;
+use crate::cells::rules::{Cell, Cells, Flaw, TIME, VALUE, shown, time_of};
+use crate::cells::time::looks_like_time;
+use crate::detect::columns::{COLUMNS_MAX, Choice, Column, Unclear, choose, is_usual_name, tool_of};
+use crate::mapping::Mapping;
+use crate::ndjson::LINE_BYTES_MAX;
+use crate::stages::encoding::text;
+use crate::syntax::BYTE_ORDER_MARK;
+use std::borrow::Cow;
+
+const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+
+/// Lines in which the header is looked for.
+pub const HEADER_LINES_MAX: usize = 50;
+
+/// Rows below a header that give samples of its columns.
+const SAMPLED_ROWS: usize = 10;
+
+/// What begins the header of a log in the W3C's extended format, as of IIS and CloudFront.
+const W3C_HEADER: &[u8] = b"#Fields:";
+
+/// The columns that JMeter writes first, also when it is told to write no header.
+const JMETER_COLUMNS: [&str; 3] = ["timeStamp", "elapsed", "label"];
+
+/// The form of a table.
+#[derive(Debug, Clone)]
+pub struct Table {
+    pub separator: u8,
+    /// The number of its columns, without unnamed ones at the end.
+    pub width: usize,
+    /// The header and the lines above it.
+    pub top: Vec<Vec<u8>>,
+    pub is_w3c: bool,
+    names: Vec<String>,
+    /// For each column up to the last one that is used, the places of the cells that it fills, a bit for each.
+    places: Vec<u8>,
+}
+
+/// A quote opens a cell, and none closes it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unclosed;
+
+/// Calls `each` with the number and the text of every cell. Returns how many there are.
+#[inline]
+pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell<'a>)) -> Result<usize, Unclosed> {
+    let (mut rest, mut number) = (line, 0);
+    loop {
+        let in_quotes = if matches!(rest, [b'"' | b' ', ..]) { quoted(rest, separator)? } else { None };
+        let (cell, end) = in_quotes.unwrap_or_else(|| {
+            let end = plain_length(rest, separator);
+            (Cow::Borrowed(rest[..end].trim_ascii()), end)
+        });
+        each(number, cell);
+        number += 1;
+        match rest.get(end + 1..) {
+            Some(next) => rest = next,
+            None => return Ok(number),
+        }
+    }
+}
+
+/// The bytes before the first separator, eight at a time: cells are too short for a call of `memchr` to pay.
+#[inline]
+fn plain_length(text: &[u8], separator: u8) -> usize {
+    const ONES: u64 = u64::from_le_bytes([0x01; 8]);
+    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
+    let (words, rest) = text.as_chunks::<8>();
+    for (number, word) in words.iter().enumerate() {
+        let zeros = u64::from_le_bytes(*word) ^ (ONES * u64::from(separator));
+        // The lowest mark is always a true one.
+        let marks = zeros.wrapping_sub(ONES) & !zeros & HIGHS;
+        if marks != 0 {
+            return 8 * number + (marks.trailing_zeros() / 8) as usize;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|byte| **byte != separator).count()
+}
+
+/// The cell at the start of `text` and its end, if it is in quotes. `"Search" page` is not: its quotes are text.
+fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclosed> {
+    let blanks = |text: &[u8]| text.iter().take_while(|byte| **byte == b' ' && separator != b' ').count();
+    let start = blanks(text) + 1;
+    if text.get(start - 1) != Some(&b'"') {
+        return Ok(None);
+    }
+    let (mut at, mut unescaped, mut copied) = (start, Vec::new(), start);
+    loop {
+        at += memchr::memchr(b'"', &text[at..]).ok_or(Unclosed)? + 1;
+        if text.get(at) != Some(&b'"') {
+            break;
+        }
+        unescaped.extend_from_slice(&text[copied..at]);
+        at += 1;
+        copied = at;
+    }
+    let (last, end) = (&text[copied..at - 1], at + blanks(&text[at..]));
+    let cell = if copied == start { Cow::Borrowed(last) } else { Cow::Owned([&unescaped, last].concat()) };
+    Ok(text.get(end).is_none_or(|next| *next == separator).then_some((cell, end)))
+}
+
+impl Table {
+    /// The cells of a row; `None` for one that has nothing but separators.
+    #[inline]
+    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+        match self.plain_cells(line) {
+            Some([app, time, clock, value, kind]) => {
+                Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
+            }
+            None => self.any_cells(line),
+        }
+    }
+
+    /// The cells of a row of the table's width that has a time and no cell in quotes. `None` leaves a row to [`Table::any_cells`].
+    #[inline]
+    fn plain_cells<'a>(&self, line: &'a [u8]) -> Option<[&'a [u8]; 5]> {
+        let (mut cells, mut rest) = ([&line[..0]; 5], Some(line));
+        for column in 0..self.width {
+            let text = rest.filter(|text| !matches!(text, [b'"' | b' ', ..]))?;
+            let end = plain_length(text, self.separator);
+            let mut places = self.places.get(column).copied().unwrap_or(0);
+            while places != 0 {
+                cells[places.trailing_zeros() as usize] = text[..end].trim_ascii();
+                places &= places - 1;
+            }
+            rest = text.get(end + 1..);
+        }
+        (rest.is_none() && !cells[TIME].is_empty()).then_some(cells)
+    }
+
+    #[inline(never)]
+    fn any_cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+        let (mut cells, mut filled) = (Cells::default(), 0);
+        let count = split(line, self.separator, |column, cell| {
+            if !cell.is_empty() {
+                filled = column + 1;
+            }
+            let mut places = self.places.get(column).copied().unwrap_or(0);
+            while places != 0 {
+                cells[places.trailing_zeros() as usize] = cell.clone();
+                places &= places - 1;
+            }
+        });
+        match count {
+            Ok(_) if filled == 0 => Ok(None),
+            Ok(count) if count >= self.width && filled <= self.width => Ok(Some(cells)),
+            _ => Err(self.flaw(count)),
+        }
+    }
+
+    #[cold]
+    fn flaw(&self, count: Result<usize, Unclosed>) -> Flaw {
+        let width = self.width;
+        let message = match count {
+            Err(Unclosed) => "a quote opens a cell of the row, and none closes it".to_owned(),
+            Ok(count) if count < width => format!("the row has {count} of the table's {width} cells"),
+            Ok(count) => format!(
+                "the row has {count} cells, and the table {width}: a cell with a {:?} in it needs quotes",
+                char::from(self.separator)
+            ),
+        };
+        Flaw::new(Reason::InvalidRow, message)
+    }
+
+    /// Whether a line that is no event is a title, the header once more, or a comment.
+    pub fn is_no_row(&self, line: &[u8]) -> bool {
+        let is_comment = line.starts_with(b"# ") || (self.is_w3c && line.starts_with(b"#"));
+        is_comment || self.top.iter().any(|above| above == line)
+    }
+
+    /// Whether a line is a header below which rows have other columns than this table's.
+    #[inline]
+    pub fn is_other_header(&self, line: &[u8]) -> bool {
+        // Every line passes here on one thread. Most rows show the digits of their time early, and these are counted without a branch.
+        let digits =
+            line.first_chunk::<32>().map(|start| start.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>());
+        // A year, a count since 1970 or a time of day, unlike the digits in `p95` or `field_1`.
+        let has_time = || line.windows(4).any(|run| run.iter().all(|byte| matches!(byte, b'0'..=b'9' | b':')));
+        digits.is_none_or(|digits| digits < 10) && !has_time() && self.names_other_columns(line)
+    }
+
+    #[cold]
+    fn names_other_columns(&self, line: &[u8]) -> bool {
+        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii_end();
+        let differ = |names: &[String]| {
+            let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+            width != self.width || (0..width).any(|column| self.uses(column) && names[column] != self.names[column])
+        };
+        if line.len() > LINE_BYTES_MAX || self.top.iter().any(|above| above.trim_ascii_end() == line) {
+            return false;
+        }
+        if let Some(names) = line.strip_prefix(W3C_HEADER) {
+            return differ(&cells_of(names.trim_ascii(), b' '));
+        }
+        !self.is_no_row(line)
+            && SEPARATORS.into_iter().any(|separator| {
+                let names = cells_of(line, separator);
+                let known =
+                    names.iter().filter(|name| !name.is_empty() && (self.names.contains(name) || is_usual_name(name)));
+                known.count() >= 2 && (separator != self.separator || differ(&names))
+            })
+    }
+
+    /// Whether a line above the header would pass for a row, like one below an earlier header.
+    fn has_row_above(&self) -> bool {
+        let is_row = |cells: Cells<'_>| {
+            looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
+        };
+        self.top.iter().any(|line| self.cells(line).ok().flatten().is_some_and(is_row))
+    }
+
+    /// Whether events are made of this column.
+    pub fn uses(&self, column: usize) -> bool {
+        self.places.get(column).is_some_and(|places| *places != 0)
+    }
+
+    /// What people call it.
+    pub fn name(&self) -> &'static str {
+        match self.separator {
+            _ if self.is_w3c => "a W3C log",
+            b',' => "CSV",
+            b'\t' => "TSV",
+            b';' => "CSV with semicolons",
+            _ => "CSV with bars",
+        }
+    }
+}
+
+/// A line that may be the header.
+struct Candidate {
+    table: Table,
+    columns: Vec<Column>,
+    /// Rows below it that have its width.
+    rows: usize,
+}
+
+/// What the lines are as a table. `None` if they are none; an error, with the table's name, if its columns are not clear.
+pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Choice), Unclear>> {
+    let mut best: Option<((usize, usize), &'static str, String)> = None;
+    let places = (0..lines.len().min(HEADER_LINES_MAX)).flat_map(|line| SEPARATORS.map(|separator| (line, separator)));
+    for Candidate { mut table, columns, rows } in
+        places.filter_map(|(line, separator)| candidate(lines, line, separator, mapping))
+    {
+        let is_data = columns.iter().any(|column| looks_like_time(&column.name));
+        let why = match choose(&columns, tool_of(&columns), mapping) {
+            _ if is_data => {
+                let [app, time, value] = [("app", "1"), ("time", "2"), ("value", "3")]
+                    .map(|(flag, number)| mapping.voice.option(flag, number));
+                format!("it has no header: give the numbers of its columns, such as {app} {time} {value}")
+            }
+            Ok(choice) => {
+                table.places = vec![0; choice.columns.iter().flatten().max().map_or(0, |last| last + 1)];
+                for (place, column) in choice.columns.iter().enumerate() {
+                    column.iter().for_each(|column| table.places[*column] |= 1 << place);
+                }
+                if table.has_row_above() {
+                    let header = shown(&text(table.top.last()?));
+                    return Some(Err((
+                        table.name(),
+                        format!("the columns change at the line {header}: send the lines from there on apart"),
+                    )));
+                }
+                return Some(Ok((table, choice)));
+            }
+            Err(why) => why,
+        };
+        // Titles are padded to the width of the table, but name fewer columns.
+        let named = if is_data { 0 } else { columns.iter().filter(|column| !column.name.is_empty()).count() };
+        let rank = (named, usize::from(is_data) * table.width);
+        let is_table = rows > 0 && 2 * rows >= (lines.len() - table.top.len()).min(SAMPLED_ROWS);
+        let is_below_data = best.as_ref().is_some_and(|(rank, ..)| rank.0 == 0);
+        if is_table && !is_below_data && best.as_ref().is_none_or(|(other, ..)| rank > *other) {
+            best = Some((rank, table.name(), why));
+        }
+    }
+    best.map(|(_, name, why)| Err((name, why)))
+}
+
+fn cells_of(line: &[u8], separator: u8) -> Vec<String> {
+    let mut cells = Vec::new();
+    let count = split(line, separator, |column, cell| {
+        cells.extend((column <= COLUMNS_MAX).then(|| text(&cell).trim().to_owned()))
+    });
+    if count.is_ok_and(|count| count <= COLUMNS_MAX) { cells } else { Vec::new() }
+}
+
+fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -> Option<Candidate> {
+    let (line, mut top) = (lines[number], number + 1);
+    let w3c = line.strip_prefix(W3C_HEADER).map(<[u8]>::trim_ascii);
+    let (mut names, separator) = match w3c {
+        Some(names) => {
+            (cells_of(names, b' '), if lines.get(top).is_some_and(|row| row.contains(&b'\t')) { b'\t' } else { b' ' })
+        }
+        None => (cells_of(line, separator), separator),
+    };
+    if number == 0
+        && names.iter().any(|name| looks_like_time(name))
+        && let Some(numbered) = without_header(&names, mapping)
+    {
+        (names, top) = (numbered, 0);
+    }
+    while names.pop_if(|name| name.is_empty()).is_some() {}
+    if names.len() < 2 {
+        return None;
+    }
+    let (mut columns, mut rows) =
+        (names.into_iter().map(|name| Column::new(name, String::new())).collect::<Vec<_>>(), 0);
+    for row in lines[top..].iter().take(SAMPLED_ROWS).map(|row| cells_of(row, separator)) {
+        if row.get(columns.len()..).is_some_and(|more| more.iter().all(String::is_empty)) {
+            rows += 1;
+            // A number says more than the dash or the word in a cell without a value.
+            let has_digit = |text: &str| text.bytes().any(|byte| byte.is_ascii_digit());
+            for (column, cell) in columns.iter_mut().zip(row) {
+                if column.sample.is_empty() || (!has_digit(&column.sample) && has_digit(&cell)) {
+                    column.sample = cell;
+                }
+            }
+        }
+    }
+    let top = lines[..top].iter().map(|line| line.to_vec()).collect();
+    let names = columns.iter().map(|column| column.name.clone()).collect();
+    let table = Table { names, separator, width: columns.len(), top, is_w3c: w3c.is_some(), places: Vec::new() };
+    Some(Candidate { table, columns, rows })
+}
+
+/// Names for the columns of a table that begins with this row, if the user gives their numbers, or it is JMeter's.
+fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    let is_jmeter = row.len() >= 8 && is_number(&row[1]) && ["true", "false"].contains(&row[7].to_lowercase().as_str());
+    let known = if is_jmeter { &JMETER_COLUMNS[..] } else { &[] };
+    let name = |column: usize| known.get(column).map_or(format!("column {}", column + 1), |name| (*name).to_owned());
+    (is_jmeter || mapping.value.as_deref().is_some_and(is_number)).then(|| (0..row.len()).map(name).collect())
+}

@@ -1,0 +1,285 @@
+//! Reads lines of a known form into events.
+
+use super::mapping::{DateOrder, DecimalMark, Mapping};
+use crate::cells::number::Marks;
+use crate::cells::rules::{APP, Cells, Flaw, KIND, Rules, shown};
+use crate::detect::columns::Choice;
+use crate::formats::access_log::AccessLog;
+use crate::formats::gatling;
+use crate::formats::objects::Objects;
+use crate::formats::table::Table;
+use crate::ndjson::{DOUBTED_MIN, LINE_BYTES_MAX, Parser};
+use crate::stages::encoding::text;
+use crate::stages::quoted_lines::BREAK;
+use crate::stages::rows::Rows;
+use crate::syntax::BYTE_ORDER_MARK;
+use crate::text::TextReader;
+use crate::{Field, Reason, Rejections};
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, EventTime, ResponseTime, TimeLimits};
+use hourmark_model::format::BatchBuilder;
+use hourmark_model::zone::Zone;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// Rows of a table from which the order in dates and the decimal mark are learned. In other inputs programs write them.
+const LEARNED_ROWS: usize = 20_000;
+const LEARNED_OTHERS: usize = 50;
+
+/// The form of an input's lines. By default that of the usual lines of NDJSON.
+#[derive(Debug, Clone, Default)]
+pub struct Layout(Option<Box<Mapped>>);
+
+#[derive(Debug, Clone)]
+struct Mapped {
+    shape: Shape,
+    rules: Rules,
+}
+
+/// Where the cells are in a line.
+#[derive(Debug, Clone)]
+pub(crate) enum Shape {
+    Table(Table),
+    Objects(Objects),
+    AccessLog(AccessLog),
+    Gatling([Option<usize>; 5]),
+}
+
+/// The events of some lines.
+#[derive(Debug)]
+pub struct Encoded {
+    /// As a batch, without regard to clocks and retention; empty if there are none.
+    pub batch: Bytes,
+    /// How many.
+    pub events: u64,
+    /// The other lines, by their numbers from 1.
+    pub rejections: Rejections,
+}
+
+/// Takes events.
+trait Sink {
+    /// Takes an event if its app is that of an earlier one, and so needs no check.
+    fn add_known(&mut self, _app: &[u8], _time: EventTime, _value: ResponseTime) -> bool {
+        false
+    }
+
+    fn add(&mut self, line: u64, app: &str, time: EventTime, value: ResponseTime);
+}
+
+impl Sink for BatchBuilder {
+    #[inline]
+    fn add_known(&mut self, app: &[u8], time: EventTime, value: ResponseTime) -> bool {
+        BatchBuilder::add_known(self, app, time, value)
+    }
+
+    fn add(&mut self, _: u64, app: &str, time: EventTime, value: ResponseTime) {
+        BatchBuilder::add(self, app, time, value);
+    }
+}
+
+impl Sink for &mut dyn FnMut(u64, &str, EventTime, ResponseTime) {
+    fn add(&mut self, line: u64, app: &str, time: EventTime, value: ResponseTime) {
+        self(line, app, time, value);
+    }
+}
+
+/// The lines of a text that are not blank, with their numbers, without their ends and byte-order marks.
+pub(crate) fn lines(text: &[u8]) -> impl Iterator<Item = (u64, &[u8])> + Clone {
+    let mut start = 0;
+    let ends = memchr::memchr_iter(b'\n', text).chain([text.len()]);
+    (1..).zip(ends).filter_map(move |(number, end)| {
+        let mut line = &text[std::mem::replace(&mut start, end + 1)..end];
+        while let [rest @ .., b'\r'] = line {
+            line = rest;
+        }
+        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+        // DOS ends a file with Ctrl-Z.
+        line.iter().any(|byte| !matches!(byte, b' ' | b'\t' | 0x1A)).then_some((number, line))
+    })
+}
+
+impl Layout {
+    /// A layout that has learned from `head` what the mapping leaves open.
+    pub(crate) fn new(shape: Shape, choice: &Choice, mapping: &Mapping, head: &[u8]) -> Layout {
+        let mut rules = Rules::new(choice, mapping);
+        let table = if let Shape::Table(table) = &shape { Some(table) } else { None };
+        rules.times.may_be_rounded = table.is_some();
+        if table.is_some_and(|table| table.is_w3c) {
+            rules.times.zone.get_or_insert_with(Zone::utc);
+        }
+        let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
+        let learned = learned.take_while(|(_, line)| table.is_none_or(|table| !table.is_other_header(line)));
+        let records: Vec<Cells<'_>> = learned.filter_map(|(_, line)| shape.cells(line).ok()?).collect();
+        rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
+        Layout(Some(Box::new(Mapped { shape, rules })))
+    }
+
+    /// Whether these are the lines that nodes read as they are.
+    pub fn is_usual(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Where the parts of events come from, in words; `None` for the usual lines.
+    pub(crate) fn describe(&self) -> Option<String> {
+        self.0.as_ref().map(|mapped| mapped.rules.describe())
+    }
+
+    /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
+    pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
+        let Some(Mapped { rules, .. }) = self.0.as_deref() else { return (None, None) };
+        (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
+    }
+
+    /// Whether events are made of this column of a table, counted from 0.
+    pub fn uses(&self, column: usize) -> bool {
+        self.table().is_none_or(|table| table.uses(column))
+    }
+
+    fn table(&self) -> Option<&Table> {
+        match &self.0.as_ref()?.shape {
+            Shape::Table(table) => Some(table),
+            _ => None,
+        }
+    }
+
+    /// The stage that the rows of a table need.
+    pub(crate) fn rows(&self) -> Option<Rows> {
+        self.table().map(Rows::new)
+    }
+
+    /// Whether the lines are those of a table, whose header says what they mean.
+    pub fn is_table(&self) -> bool {
+        self.table().is_some()
+    }
+
+    /// The line that a file of some of these lines must begin with.
+    pub fn header(&self) -> Option<&[u8]> {
+        self.table()?.top.last().map(Vec::as_slice)
+    }
+
+    /// A line as it was in the input.
+    pub fn as_written(&self, line: &[u8]) -> Vec<u8> {
+        let has_breaks = self.table().is_some_and(|table| !table.is_w3c);
+        line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
+    }
+
+    /// Reads lines into a batch.
+    pub fn encode(&self, text: &[u8]) -> Encoded {
+        let mut builder = BatchBuilder::default();
+        let rejections = match &self.0 {
+            Some(mapped) => mapped.read(text, &mut builder),
+            None => TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_lines(text),
+        };
+        let events = builder.len() as u64;
+        Encoded { batch: if events == 0 { Bytes::new() } else { builder.finish() }, events, rejections }
+    }
+
+    /// Calls `each` with the line, the app, the time and the response time of every event.
+    pub fn for_each(&self, text: &[u8], mut each: &mut dyn FnMut(u64, &str, EventTime, ResponseTime)) {
+        if let Some(mapped) = &self.0 {
+            mapped.read(text, &mut each);
+            return;
+        }
+        let (mut parser, mut rest, mut number) = (Parser::new(TimeLimits::NONE), text, 0);
+        while !rest.is_empty() {
+            let (line, next) = parser.first_line(rest);
+            (rest, number) = (next, number + 1);
+            if let Ok(Some(event)) = line {
+                each(number, &event.app_id, event.time, event.response_time);
+            }
+        }
+    }
+
+    /// The line of each event in the batch of a text: apps in the order in which they first occur, the events of an app in the order
+    /// of their lines.
+    pub fn places(&self, text: &[u8]) -> Vec<u64> {
+        let (mut numbers, mut groups) = (BTreeMap::<String, usize>::new(), Vec::<Vec<u64>>::new());
+        self.for_each(text, &mut |line, app, _, _| match numbers.get(app) {
+            Some(group) => groups[*group].push(line),
+            None => {
+                numbers.insert(app.to_owned(), groups.len());
+                groups.push(vec![line]);
+            }
+        });
+        groups.concat()
+    }
+}
+
+impl Shape {
+    /// The cells of a line; `None` for one that is not meant to be an event.
+    #[inline]
+    fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+        if line.len() > LINE_BYTES_MAX {
+            return Err(Flaw::new(Reason::LineTooLong, Reason::LineTooLong.to_string()));
+        }
+        match self {
+            Shape::Table(table) => table.cells(line),
+            Shape::Objects(objects) => objects.cells(line).map(Some),
+            Shape::AccessLog(log) => log.cells(line).map(Some),
+            Shape::Gatling(columns) => Ok(gatling::fields(line)?
+                .map(|fields| columns.map(|column| column.map(|column| fields[column].clone()).unwrap_or_default()))),
+        }
+    }
+}
+
+impl Mapped {
+    fn read(&self, text: &[u8], sink: &mut impl Sink) -> Rejections {
+        let (mut rejections, mut last_day, rules) = (Rejections::default(), None, &self.rules);
+        for (number, line) in lines(text) {
+            let cells = match self.shape.cells(line) {
+                Ok(Some(cells)) if self.is_request(&cells) => cells,
+                Ok(_) => continue,
+                Err(flaw) => {
+                    self.refuse(&mut rejections, number, line, b"", flaw);
+                    continue;
+                }
+            };
+            let app = rules.fixed_app.as_ref().map_or(&cells[APP][..], String::as_bytes);
+            let added = rules.read(&cells, &mut last_day).and_then(|(time, value)| {
+                if value >= DOUBTED_MIN || !sink.add_known(app, time, value) {
+                    let app = self.app(app, &mut rejections)?;
+                    rejections.doubt(&app, value);
+                    sink.add(number, &app, time, value);
+                }
+                Ok(())
+            });
+            if let Err(flaw) = added {
+                self.refuse(&mut rejections, number, line, app, flaw);
+            }
+        }
+        rejections
+    }
+
+    #[inline]
+    fn is_request(&self, cells: &Cells<'_>) -> bool {
+        let kinds = self.rules.kinds;
+        // k6 declares each metric in a line without a time.
+        let is_declaration =
+            || matches!(self.shape, Shape::Objects(_)) && cells[..KIND].iter().all(|cell| cell.is_empty());
+        kinds.is_empty() || (kinds.iter().any(|kind| kind.as_bytes() == &cells[KIND][..]) && !is_declaration())
+    }
+
+    fn app<'a>(&self, cell: &'a [u8], rejections: &mut Rejections) -> Result<Cow<'a, str>, Flaw> {
+        let app = text(cell);
+        if app.is_empty() {
+            return Err(self.rules.missing(Field::AppId, APP));
+        }
+        if AppId::check(&app).is_err() {
+            let why = "is no app: that has 1 to 256 bytes without control characters and line breaks";
+            return Err(Flaw::new(Reason::BadAppId, format!("{} {} {why}", self.rules.names[APP], shown(&app))));
+        }
+        if matches!(app, Cow::Owned(_)) {
+            rejections.warn("the input is not UTF-8", || {
+                format!("it is read as Windows-1252, which gives {}. If that is wrong, save it as UTF-8", shown(&app))
+            });
+        }
+        Ok(app)
+    }
+
+    #[cold]
+    fn refuse(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], flaw: Flaw) {
+        if !matches!(&self.shape, Shape::Table(table) if table.is_no_row(line)) {
+            rejections.add_explained(number, flaw.reason, &text(app), flaw.message);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! What a user says about an input: which fields are meant, and how their times and numbers are written.
+
+use hourmark_model::zone::Zone;
+use std::fmt;
+use std::str::FromStr;
+
+/// The options of a reader. What is not given is found in the input, or asked for.
+#[derive(Debug, Clone, Default)]
+pub struct Mapping {
+    /// The field that has the app.
+    pub app: Option<String>,
+    /// The app of all events; a valid app id.
+    pub fixed_app: Option<String>,
+    /// The field that has the time, or two of them joined by `+`: date and time of day.
+    pub time: Option<String>,
+    /// The field that has the response time.
+    pub value: Option<String>,
+    /// The unit of response times that name none.
+    pub unit: Option<Unit>,
+    /// The zone of times that name none.
+    pub timezone: Option<Zone>,
+    /// How to read 01/02/2026.
+    pub date_order: Option<DateOrder>,
+    /// How to read 1,234 and 1.234.
+    pub decimal: Option<DecimalMark>,
+    /// How messages name these options.
+    pub voice: Voice,
+}
+
+impl Mapping {
+    /// Whether no option is given.
+    pub fn is_empty(&self) -> bool {
+        [&self.app, &self.fixed_app, &self.time, &self.value].iter().all(|name| name.is_none())
+            && self.unit.is_none()
+            && self.timezone.is_none()
+            && self.date_order.is_none()
+            && self.decimal.is_none()
+    }
+}
+
+/// Who reads a message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Voice {
+    /// A user of the command line.
+    Flags,
+    /// A client of the HTTP API.
+    Parameters,
+    /// Either: a node cannot tell who has sent lines.
+    #[default]
+    Both,
+}
+
+impl Voice {
+    /// An option with its value, as this reader writes it.
+    pub fn option(self, flag: &str, value: &str) -> String {
+        let parameter = format!("?{}={value}", flag.replace('-', "_"));
+        match self {
+            Voice::Flags => format!("--{flag} {value}"),
+            Voice::Parameters => parameter,
+            Voice::Both => format!("--{flag} {value} (over HTTP {parameter})"),
+        }
+    }
+}
+
+/// A unit of response times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    /// `s`.
+    Seconds,
+    /// `ms`.
+    Milliseconds,
+    /// `us`.
+    Microseconds,
+    /// `ns`.
+    Nanoseconds,
+}
+
+impl Unit {
+    /// The unit that a word in lower case names.
+    pub(crate) fn named(word: &str) -> Option<Unit> {
+        Some(match word {
+            "s" | "sec" | "secs" | "second" | "seconds" => Unit::Seconds,
+            "ms" | "msec" | "msecs" | "millis" | "millisecond" | "milliseconds" => Unit::Milliseconds,
+            "us" | "\u{b5}s" | "\u{3bc}s" | "usec" | "micros" | "microsecond" | "microseconds" => Unit::Microseconds,
+            "ns" | "nsec" | "nanos" | "nanosecond" | "nanoseconds" => Unit::Nanoseconds,
+            _ => return None,
+        })
+    }
+
+    /// The power of ten that makes nanoseconds of it.
+    pub(crate) fn exponent(self) -> u32 {
+        match self {
+            Unit::Seconds => 9,
+            Unit::Milliseconds => 6,
+            Unit::Microseconds => 3,
+            Unit::Nanoseconds => 0,
+        }
+    }
+}
+
+impl FromStr for Unit {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Unit, Self::Err> {
+        Unit::named(text).ok_or("takes s, ms, us or ns")
+    }
+}
+
+impl fmt::Display for Unit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Unit::Seconds => "s",
+            Unit::Milliseconds => "ms",
+            Unit::Microseconds => "us",
+            Unit::Nanoseconds => "ns",
+        })
+    }
+}
+
+/// Which comes first in a date that ends with its year.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DateOrder {
+    /// `dmy`.
+    DayFirst,
+    /// `mdy`.
+    MonthFirst,
+}
+
+impl FromStr for DateOrder {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<DateOrder, Self::Err> {
+        match text {
+            "dmy" => Ok(DateOrder::DayFirst),
+            "mdy" => Ok(DateOrder::MonthFirst),
+            _ => Err("takes dmy or mdy"),
+        }
+    }
+}
+
+impl fmt::Display for DateOrder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == DateOrder::DayFirst { "dmy" } else { "mdy" })
+    }
+}
+
+/// What stands between the whole part of a number and its fraction. The other mark groups thousands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DecimalMark {
+    /// `point`.
+    Point,
+    /// `comma`.
+    Comma,
+}
+
+impl FromStr for DecimalMark {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<DecimalMark, Self::Err> {
+        match text {
+            "point" => Ok(DecimalMark::Point),
+            "comma" => Ok(DecimalMark::Comma),
+            _ => Err("takes point or comma"),
+        }
+    }
+}
+
+impl fmt::Display for DecimalMark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == DecimalMark::Point { "point" } else { "comma" })
+    }
+}

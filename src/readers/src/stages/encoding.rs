@@ -1,0 +1,81 @@
+//! Text as Windows and old Macs save it: UTF-16, Windows-1252, lines that end with CR alone.
+
+use super::Stage;
+use std::borrow::Cow;
+use std::io;
+
+/// What Windows-1252 has at 0x80 to 0x9F. All its other bytes are the code points of Unicode.
+const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+
+/// The text of UTF-8, or else of Windows-1252, in which spreadsheets save. Owned only in the second case.
+pub fn text(bytes: &[u8]) -> Cow<'_, str> {
+    let letter = |byte: &u8| {
+        let special = usize::from(*byte).checked_sub(0x80).and_then(|place| WINDOWS_1252.chars().nth(place));
+        special.unwrap_or(char::from(*byte))
+    };
+    std::str::from_utf8(bytes).map_or_else(|_| Cow::Owned(bytes.iter().map(letter).collect()), Cow::Borrowed)
+}
+
+/// Makes UTF-8 of UTF-16. What is no UTF-16 becomes a NUL, which no field takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Utf16 {
+    is_big_endian: bool,
+}
+
+impl Utf16 {
+    /// The stage for a text that begins with a byte-order mark of UTF-16, or with two letters of ASCII in it.
+    pub fn of(head: &[u8]) -> Option<Utf16> {
+        match head {
+            [0xFF, 0xFE, 0, 0, ..] => None,
+            [0xFF, 0xFE, ..] | [9..=126, 0, 9..=126, 0, ..] => Some(Utf16 { is_big_endian: false }),
+            [0xFE, 0xFF, ..] | [0, 9..=126, 0, 9..=126, ..] => Some(Utf16 { is_big_endian: true }),
+            _ => None,
+        }
+    }
+}
+
+impl Stage for Utf16 {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let unit =
+            |pair: &[u8; 2]| if self.is_big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) };
+        let (mut pairs, odd) = input.as_chunks::<2>();
+        if !is_end && pairs.last().is_some_and(|last| (0xD800..0xDC00).contains(&unit(last))) {
+            pairs = &pairs[..pairs.len() - 1];
+        }
+        for letter in char::decode_utf16(pairs.iter().map(unit)) {
+            out.extend_from_slice(letter.unwrap_or('\0').encode_utf8(&mut [0; 4]).as_bytes());
+        }
+        if is_end && !odd.is_empty() {
+            out.push(0);
+        }
+        Ok(if is_end { input.len() } else { 2 * pairs.len() })
+    }
+}
+
+/// Makes LF of CR and of CR LF.
+#[derive(Debug, Default)]
+pub struct CarriageReturns {
+    is_after_one: bool,
+}
+
+impl CarriageReturns {
+    /// Whether more lines end with CR alone than with LF. Windows programs that write CR CR LF are not meant.
+    pub fn end_lines_of(head: &[u8]) -> bool {
+        let is_alone = |at: &usize| !matches!(head.get(at + 1), Some(b'\r' | b'\n') | None);
+        memchr::memchr_iter(b'\r', head).filter(is_alone).count() > memchr::memchr_iter(b'\n', head).count()
+    }
+}
+
+impl Stage for CarriageReturns {
+    fn step(&mut self, input: &[u8], _: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        for byte in input {
+            match byte {
+                b'\n' if self.is_after_one => {}
+                b'\r' => out.push(b'\n'),
+                _ => out.push(*byte),
+            }
+            self.is_after_one = *byte == b'\r';
+        }
+        Ok(input.len())
+    }
+}

@@ -1,0 +1,120 @@
+//! A step that rewrites a stream on its way to one record a line, and the reader that drives it.
+
+pub mod encoding;
+pub mod json_values;
+pub mod quoted_lines;
+pub mod rows;
+
+use std::io::{self, Read};
+
+/// The most that a stage holds of its input, or makes of it at once. Only a document of OTLP comes near it.
+pub const HELD_BYTES_MAX: usize = 64 << 20;
+
+const BLOCK_BYTES: usize = 128 << 10;
+
+/// How often a source may say `WouldBlock` while the same lines are held back. A live pipe says it 20 times a second.
+const WAITS_MAX: usize = 20;
+
+/// Rewrites a stream. What it writes must not depend on how the bytes arrive.
+pub trait Stage: Send {
+    /// Appends to `out` what the start of `input` becomes, and returns how many bytes that has used. The others come again, with more
+    /// behind them. `is_end`: there are no more.
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize>;
+
+    /// Like [`Stage::step`] for whole lines that it holds back while their source pauses or fails: it stops waiting for what follows.
+    fn give_up(&mut self, _lines: &[u8], _out: &mut Vec<u8>) -> io::Result<usize> {
+        Ok(0)
+    }
+}
+
+/// An error in the input after which nothing more can be read.
+pub fn invalid(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// Reads a source through a stage. After an error of the source, such as `WouldBlock`, it can go on.
+pub struct Staged<R> {
+    source: R,
+    stage: Box<dyn Stage>,
+    input: Vec<u8>,
+    output: Vec<u8>,
+    /// Bytes of `output` that were handed on.
+    taken: usize,
+    is_at_end: bool,
+    waits: usize,
+    /// Comes after `output`.
+    error: Option<io::Error>,
+}
+
+impl<R> Staged<R> {
+    pub fn new(source: R, stage: Box<dyn Stage>) -> Staged<R> {
+        Staged {
+            source,
+            stage,
+            input: Vec::new(),
+            output: Vec::new(),
+            taken: 0,
+            is_at_end: false,
+            waits: 0,
+            error: None,
+        }
+    }
+
+    /// Keeps an error of the source, and has the stage give up its lines if no more are to be expected soon.
+    fn after_error(&mut self, error: io::Error) -> io::Result<usize> {
+        let whole = memchr::memrchr(b'\n', &self.input).map_or(0, |end| end + 1);
+        let is_pause = matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);
+        self.waits += usize::from(whole > 0);
+        self.error = Some(error);
+        if is_pause && self.waits < WAITS_MAX {
+            Ok(0)
+        } else {
+            self.stage.give_up(&self.input[..whole], &mut self.output)
+        }
+    }
+}
+
+impl<R: Read> Read for Staged<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.taken == self.output.len() {
+            if let Some(error) = self.error.take() {
+                return Err(error);
+            }
+            if self.is_at_end {
+                break;
+            }
+            let held = self.input.len();
+            if held > HELD_BYTES_MAX {
+                return Err(invalid("one of its records is larger than 64 MiB: have it written in smaller ones"));
+            }
+            self.input.resize(held + BLOCK_BYTES, 0);
+            let read = self.source.read(&mut self.input[held..]);
+            self.input.truncate(held + *read.as_ref().unwrap_or(&0));
+            self.output.clear();
+            self.taken = 0;
+            let used = match read {
+                Ok(count) => {
+                    self.is_at_end = count == 0;
+                    self.stage.step(&self.input, self.is_at_end, &mut self.output)
+                }
+                Err(error) => self.after_error(error),
+            };
+            match used {
+                Ok(0) => {}
+                Ok(used) => {
+                    self.input.drain(..used);
+                    self.waits = 0;
+                }
+                Err(error) => (self.error, self.is_at_end) = (Some(error), true),
+            }
+        }
+        let count = (&self.output[self.taken..]).read(buffer)?;
+        self.taken += count;
+        Ok(count)
+    }
+}
+
+/// Appends a text as a JSON string.
+pub fn put_json_string(out: &mut Vec<u8>, text: &str) {
+    serde_json::to_writer(out, text).expect("a text can be written to memory");
+}

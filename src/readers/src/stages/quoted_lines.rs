@@ -1,0 +1,99 @@
+//! Puts a row of CSV whose quoted cells have line breaks on one line. Blank lines follow it, so that all rows keep their numbers.
+
+use super::Stage;
+use crate::formats::table::{Unclosed, split};
+use crate::ndjson::LINE_BYTES_MAX;
+use memchr::{memchr, memchr_iter, memrchr};
+use std::io;
+
+/// What stands for a line break within a cell.
+pub const BREAK: u8 = 0x1E;
+
+/// Lines of one row. After a quote that is never closed, so many are held back.
+const LINES_MAX: usize = 1000;
+
+/// The stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct QuotedLines {
+    pub separator: u8,
+    pub width: usize,
+}
+
+/// What follows a line with an open quote.
+enum Row {
+    /// The rest of its row, up to here.
+    EndsAt(usize),
+    /// Other rows. Those that begin before here are not tried again, which would take a time that grows with their square.
+    None(usize),
+    Unknown,
+}
+
+impl Stage for QuotedLines {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let whole = if is_end { input.len() } else { memrchr(b'\n', input).map_or(0, |end| end + 1) };
+        let (lines, mut at, mut copied) = (&input[..whole], 0, 0);
+        while let Some(quote) = memchr(b'"', &lines[at..]).map(|quote| at + quote) {
+            let start = memrchr(b'\n', &lines[at..quote]).map_or(at, |before| at + before + 1);
+            at = end_of_line(lines, quote);
+            let line = &lines[start..at];
+            if has_even_quotes(line) || split(line.trim_ascii_end(), self.separator, |_, _| {}) != Err(Unclosed) {
+                continue;
+            }
+            match self.row(lines, start, at, is_end) {
+                Row::EndsAt(end) => {
+                    let row = lines[start..end].strip_suffix(b"\n").unwrap_or(&lines[start..end]);
+                    out.extend_from_slice(&lines[copied..start]);
+                    out.extend(row.iter().map(|byte| if *byte == b'\n' { BREAK } else { *byte }));
+                    out.extend(memchr_iter(b'\n', &lines[start..end]).map(|_| b'\n'));
+                    (at, copied) = (end, end);
+                }
+                Row::None(next) => at = next,
+                Row::Unknown => {
+                    out.extend_from_slice(&lines[copied..start]);
+                    return Ok(start);
+                }
+            }
+        }
+        // A line that is too long is not held.
+        let used = if input.len() - whole > LINE_BYTES_MAX { input.len() } else { whole };
+        out.extend_from_slice(&input[copied..used]);
+        Ok(used)
+    }
+}
+
+impl QuotedLines {
+    /// `start`, `at`: where the line with the open quote begins and ends.
+    fn row(self, lines: &[u8], start: usize, mut at: usize, is_end: bool) -> Row {
+        for _ in 0..LINES_MAX {
+            if at == lines.len() {
+                return if is_end { Row::None(at) } else { Row::Unknown };
+            }
+            let end = end_of_line(lines, at);
+            if end - start > LINE_BYTES_MAX {
+                break;
+            }
+            if !has_even_quotes(&lines[at..end]) {
+                let count = split(lines[start..end].trim_ascii_end(), self.separator, |_, _| {});
+                let alone = split(lines[at..end].trim_ascii_end(), self.separator, |_, _| {});
+                // Two whole rows with a stray quote each are not one.
+                let is_whole = |line: &[u8]| memchr_iter(self.separator, line).count() + 1 == self.width;
+                let are_two = alone == Ok(self.width) && is_whole(&lines[start..end_of_line(lines, start)]);
+                return if count.is_ok_and(|count| count >= self.width) && !are_two {
+                    Row::EndsAt(end)
+                } else {
+                    Row::None(at)
+                };
+            }
+            at = end;
+        }
+        Row::None(at)
+    }
+}
+
+fn end_of_line(lines: &[u8], from: usize) -> usize {
+    memchr(b'\n', &lines[from..]).map_or(lines.len(), |end| from + end + 1)
+}
+
+fn has_even_quotes(line: &[u8]) -> bool {
+    memchr_iter(b'"', line).count().is_multiple_of(2)
+}

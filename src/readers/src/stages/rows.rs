@@ -1,0 +1,70 @@
+//! Makes one row a line of a table, and ends it where another header begins: the rows below that would be read by the wrong columns.
+
+use super::Stage;
+use super::quoted_lines::QuotedLines;
+use crate::formats::table::Table;
+use crate::ndjson::LINE_BYTES_MAX;
+use memchr::{memchr_iter, memrchr};
+use std::io;
+
+/// The error at a header with other columns. All lines before it are handed on.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("the columns change at line {line}: send the lines from there on apart")]
+pub struct ColumnsChange {
+    /// The number of that header, from 1.
+    pub line: u64,
+}
+
+impl ColumnsChange {
+    /// The change that an error is about, if any.
+    pub fn of(error: &io::Error) -> Option<ColumnsChange> {
+        error.get_ref()?.downcast_ref().copied()
+    }
+}
+
+/// The stage.
+pub struct Rows {
+    table: Table,
+    /// Lines that were handed on.
+    lines: u64,
+    /// Whether a part of a line that is too long was handed on.
+    is_mid_line: bool,
+}
+
+impl Rows {
+    pub fn new(table: &Table) -> Rows {
+        Rows { table: table.clone(), lines: 0, is_mid_line: false }
+    }
+}
+
+impl Stage for Rows {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let mut start = out.len();
+        let used = if self.table.is_w3c {
+            let whole = memrchr(b'\n', input).map_or(0, |end| end + 1);
+            let used = if is_end || input.len() - whole > LINE_BYTES_MAX { input.len() } else { whole };
+            out.extend_from_slice(&input[..used]);
+            used
+        } else {
+            QuotedLines { separator: self.table.separator, width: self.table.width }.step(input, is_end, out)?
+        };
+        let first = start;
+        let change = memchr_iter(b'\n', &out[first..]).find(|end| {
+            self.lines += 1;
+            let is_header =
+                !std::mem::take(&mut self.is_mid_line) && self.table.is_other_header(&out[start..first + end]);
+            start = if is_header { start } else { first + end + 1 };
+            is_header
+        });
+        if change.is_some() {
+            out.truncate(start);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, ColumnsChange { line: self.lines }));
+        }
+        self.is_mid_line |= start < out.len();
+        Ok(used)
+    }
+
+    fn give_up(&mut self, lines: &[u8], out: &mut Vec<u8>) -> io::Result<usize> {
+        self.step(lines, true, out)
+    }
+}

@@ -1,0 +1,181 @@
+//! Records requests that change the cluster or erase: before they are carried out, and again with their outcome.
+
+use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
+use super::rules::Need;
+use crate::http::{Peer, Problem, read_parameters};
+use axum::Json;
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::Uri;
+use axum::http::request::Parts;
+use axum::response::Response;
+use cluster::environment::lock;
+use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, SecretHash};
+use hourmark_auth::allowance::Account;
+use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+use utoipa::ToSchema;
+
+/// How long an answer waits for its outcome to be recorded. Without that the record says that it is not known.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Characters of a description that are kept.
+const WHAT_MAX: usize = 400;
+
+const RECORDS_DEFAULT: usize = 100;
+
+/// The place of a request in the audit. A handler that changes something calls [`Audit::begin`] first. If it does not and succeeds,
+/// the gate records method and path afterwards.
+#[derive(Clone, Default)]
+pub struct Audit(Option<Arc<Entry>>);
+
+struct Entry {
+    gate: KeyGate,
+    secret: Option<SecretHash>,
+    need: Need,
+    draft: Mutex<(Stage, AuditRecord)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Unmentioned,
+    DryRun,
+    Begun,
+}
+
+impl Audit {
+    pub(super) fn open(
+        gate: &KeyGate,
+        request: &Request,
+        peer: &Peer,
+        account: Option<&Account>,
+        secret: Option<SecretHash>,
+        need: Need,
+    ) -> Audit {
+        // A node that is starting changes nothing.
+        let Ok(cluster) = gate.cluster() else { return Audit(None) };
+        let record = AuditRecord {
+            id: gate.environment().entropy.next_u128(),
+            at_ms: gate.environment().clock.now_ms(),
+            who: account.map_or("anybody".to_owned(), |account| format!("key {}", account.name)),
+            from: peer.address.clone(),
+            node: cluster.node_id(),
+            what: bounded(&format!("{} {}", request.method(), request.uri().path())),
+            outcome: None,
+        };
+        let draft = Mutex::new((Stage::Unmentioned, record));
+        Audit(Some(Arc::new(Entry { gate: gate.clone(), secret, need, draft })))
+    }
+
+    /// Records what is about to be done, unless it is a `dry_run`. After an error it must not be done.
+    pub async fn begin(&self, what: &str, dry_run: bool) -> Result<(), Problem> {
+        let Some(entry) = &self.0 else { return Ok(()) };
+        let record = {
+            let (stage, record) = &mut *lock(&entry.draft);
+            (*stage, record.what) = (if dry_run { Stage::DryRun } else { Stage::Begun }, bounded(what));
+            record.clone()
+        };
+        if dry_run {
+            return Ok(());
+        }
+        entry.store(record, DECISION_TIMEOUT).await.map_err(|error| {
+            Problem::unavailable(format!("nothing was done, because the audit cannot be written: {error}"), RETRY_AFTER)
+        })?;
+        // This node has caught up with the keys by now, however far behind it was at the gate.
+        entry.gate.authorize(entry.secret, entry.need).map(drop)
+    }
+
+    pub(super) async fn close(self, response: Response) -> Response {
+        let Some(entry) = self.0 else { return response };
+        let ((stage, record), status) = (lock(&entry.draft).clone(), response.status());
+        if stage == Stage::Begun || (stage == Stage::Unmentioned && status.is_success()) {
+            let outcome = match status.as_u16() {
+                ..400 => "done".to_owned(),
+                400..500 => format!("refused: {status}"),
+                _ => format!("not known: {status}"),
+            };
+            // The change is made, so its answer must not turn into a failure.
+            let _ = entry.store(AuditRecord { outcome: Some(outcome), ..record }, OUTCOME_TIMEOUT).await;
+        }
+        response
+    }
+}
+
+impl Entry {
+    /// While some node is too old for the audit, the line in this node's log is all there is.
+    async fn store(&self, record: AuditRecord, within: Duration) -> Result<(), AppendError> {
+        let AuditRecord { who, from, what, outcome, .. } = &record;
+        tracing::info!(who, from, what, outcome, "audit");
+        let Ok(cluster) = self.gate.updated_cluster() else { return Ok(()) };
+        cluster.access().record(record, Instant::now() + within).await
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Audit {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Audit, Infallible> {
+        Ok(parts.extensions.get::<Audit>().cloned().unwrap_or_default())
+    }
+}
+
+fn bounded(what: &str) -> String {
+    let mut kept: String = what.chars().filter(|letter| !letter.is_control()).take(WHAT_MAX).collect();
+    kept.extend(what.chars().nth(WHAT_MAX).map(|_| '…'));
+    kept
+}
+
+/// The newest records of the audit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditAnswer {
+    /// The oldest first.
+    pub records: Vec<AuditEntry>,
+}
+
+/// Something that changed the cluster or erased, or was meant to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditEntry {
+    /// When it was asked for.
+    #[schema(example = "2026-11-22T20:15:03Z")]
+    pub time: String,
+    /// A key, a node's certificate, or `anybody` in an open cluster.
+    #[schema(example = "key ops")]
+    pub who: String,
+    /// The address that it came from; behind a proxy, the proxy's.
+    pub from: String,
+    /// The node that was asked.
+    pub node: u64,
+    /// What was asked for.
+    #[schema(example = "remove node 3 by force")]
+    pub what: String,
+    /// `done`, or `refused` or `not known` with a status; null while it is being done, or if its node or client went away.
+    #[schema(required)]
+    pub outcome: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Parameters {
+    limit: Option<String>,
+}
+
+/// Who has changed the cluster or erased, and when.
+#[utoipa::path(get, path = "/v1/audit", tag = "access",
+    params(("limit" = Option<usize>, Query, minimum = 1, maximum = 4096, description = "How many of the newest: 100 if not given")),
+    responses(
+        (status = 200, description = "As far as this node knows them", body = AuditAnswer),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<Json<AuditAnswer>, Problem> {
+    let limit = read_parameters::<Parameters>(&uri)?.limit.map_or(Some(RECORDS_DEFAULT), |text| text.parse().ok());
+    let refusal = || Problem::bad_parameter("limit", format!("takes a whole number from 1 to {AUDIT_RECORDS_MAX}"));
+    let limit = limit.filter(|limit| (1..=AUDIT_RECORDS_MAX).contains(limit)).ok_or_else(refusal)?;
+    let records = gate.cluster()?.access().audit(limit).into_iter().map(|record| {
+        let AuditRecord { at_ms, who, from, node, what, outcome, .. } = record;
+        AuditEntry { time: written(at_ms), who, from, node: node.0, what, outcome }
+    });
+    Ok(Json(AuditAnswer { records: records.collect() }))
+}

@@ -1,0 +1,189 @@
+//! The one place that every request of the HTTP port passes before any route or shortcut sees it.
+
+use super::audit::Audit;
+use super::caller::presented_secret;
+use super::rules::{Need, changes_something};
+use crate::dashboard;
+use crate::http::{Gate, Peer, Problem, Routes, weight};
+use axum::extract::Request;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use cluster::environment::Environment;
+use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use hourmark_auth::allowance::Account;
+use hourmark_auth::key::Right;
+use hourmark_auth::keyring::{Keyring, Table};
+use hourmark_metrics::AccessMetrics;
+use hourmark_model::domain::EventTime;
+use std::future::ready;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// How long the metadata group may take to decide: longer than an election.
+pub(super) const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Lets requests pass by their keys. Cheap to clone.
+#[derive(Clone)]
+pub struct KeyGate(Arc<Shared>);
+
+struct Shared {
+    environment: Environment,
+    keyring: Keyring,
+    refuses_plain: bool,
+    cluster: OnceLock<Cluster>,
+    metrics: AccessMetrics,
+}
+
+impl KeyGate {
+    /// A gate that lets nothing but `/healthz` pass until it [follows](KeyGate::follow) keys. `admin_key` is one more, of this node
+    /// alone.
+    pub fn new(
+        environment: &Environment,
+        admin_key: Option<&Secret>,
+        refuses_plain: bool,
+        metrics: AccessMetrics,
+    ) -> KeyGate {
+        let (environment, keyring) = (environment.clone(), Keyring::new(admin_key, &environment.tasks));
+        KeyGate(Arc::new(Shared { environment, keyring, refuses_plain, cluster: OnceLock::new(), metrics }))
+    }
+
+    /// Goes by these keys from now on.
+    pub fn follow(&self, keys: Arc<dyn KeySource>) {
+        self.0.keyring.follow(keys);
+    }
+
+    /// Keeps the audit in this cluster. Called once, before any route can change anything.
+    pub fn enter(&self, cluster: &Cluster) {
+        assert!(self.0.cluster.set(cluster.clone()).is_ok(), "a node has one cluster");
+    }
+
+    /// Whether a request to this node needs a key.
+    pub fn is_closed(&self) -> bool {
+        self.0.keyring.table().is_none_or(|table| table.is_closed)
+    }
+
+    pub(super) fn environment(&self) -> &Environment {
+        &self.0.environment
+    }
+
+    pub(super) fn table(&self) -> Result<Arc<Table>, Problem> {
+        self.0.keyring.table().ok_or_else(starting)
+    }
+
+    pub(super) fn cluster(&self) -> Result<&Cluster, Problem> {
+        self.0.cluster.get().ok_or_else(starting)
+    }
+
+    /// The cluster, if all its nodes know keys, tokens and the audit.
+    pub(super) fn updated_cluster(&self) -> Result<&Cluster, Problem> {
+        let cluster = self.cluster()?;
+        let detail = "not all nodes can do this yet: `hourmark status` shows which to update or remove";
+        let refusal = || Problem::new(StatusCode::CONFLICT, "feature_level", detail);
+        (cluster.feature_level() >= PROTECTION_LEVEL).then_some(cluster).ok_or_else(refusal)
+    }
+
+    /// The key with this hash, if it meets the need; `None` for anybody in an open cluster.
+    pub(super) fn authorize(&self, secret: Option<SecretHash>, need: Need) -> Result<Option<Arc<Account>>, Problem> {
+        let table = self.table()?;
+        let unknown = |code, detail: &str| Err(Problem::new(StatusCode::UNAUTHORIZED, code, detail));
+        let account = match secret.map(|secret| table.accounts.get(&secret)) {
+            Some(Some(account)) => account,
+            // A proxy in front may pass on a login of its own.
+            _ if !table.is_closed => return Ok(None),
+            Some(None) => return unknown("unknown_key", "the key is wrong, or was removed"),
+            None => {
+                return unknown("key_required", "send a key as Authorization: Bearer KEY, or as the password of Basic");
+            }
+        };
+        let Account { name, key, .. } = &**account;
+        if let Some(end) = key.expires_ms.filter(|_| key.has_expired(self.0.environment.clock.now_ms())) {
+            return unknown("key_expired", &format!("the key {name} has expired at {}", written(end)));
+        }
+        match need.lacking(key) {
+            Some(right) => {
+                let detail = format!("this needs a key that can {right}, and the key {name} cannot");
+                Err(Problem::new(StatusCode::FORBIDDEN, "not_allowed", detail))
+            }
+            None => Ok(Some(account.clone())),
+        }
+    }
+
+    fn admit(&self, secret: Option<SecretHash>, need: Need, peer: &Peer) -> Result<Option<Arc<Account>>, Problem> {
+        if self.0.refuses_plain && !peer.is_encrypted {
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "tls_required", "this port speaks TLS: use https://"));
+        }
+        let account = self.authorize(secret, need)?;
+        match &account {
+            // Before the body is read.
+            Some(account) if need == Need::ForItsApps(Right::Write) => account.count_events(0)?,
+            Some(_) => {}
+            None => drop(self.0.metrics.without_key.inc()),
+        }
+        if !peer.is_encrypted {
+            self.0.metrics.plain.inc();
+        }
+        Ok(account)
+    }
+}
+
+impl Gate for KeyGate {
+    fn pass(&self, mut request: Request, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response> {
+        let need = Need::of(request.method(), request.uri().path());
+        if need == Need::Nothing {
+            return routes.answer(request);
+        }
+        let shown = request.headers().get(header::AUTHORIZATION);
+        let secret = shown.and_then(|shown| presented_secret(shown.as_bytes())).map(|secret| SecretHash::of(&secret));
+        let account = match self.admit(secret, need, peer) {
+            Ok(account) => account,
+            Err(problem) => {
+                self.0.metrics.refused.inc();
+                return ready(refusal(&request, problem)).boxed();
+            }
+        };
+        if let Some(account) = account.as_ref().filter(|account| account.is_limited()) {
+            request.extensions_mut().insert(account.clone());
+        }
+        if !changes_something(request.method(), need) {
+            return routes.answer(request);
+        }
+        let audit = Audit::open(self, &request, peer, account.as_deref(), secret, need);
+        request.extensions_mut().insert(audit.clone());
+        routes.answer(request).then(|response| audit.close(response)).boxed()
+    }
+}
+
+/// The answer to a request that does not pass. Basic makes a browser ask its user in a dialog; the dashboard has its own form, so
+/// neither the page nor its requests are offered that.
+fn refusal(request: &Request, problem: Problem) -> Response {
+    let mut response = problem.into_response();
+    if response.status() != StatusCode::UNAUTHORIZED {
+        return response;
+    }
+    let wants_page = request.method() == Method::GET
+        && request.uri().path() == "/"
+        && weight(request.headers(), &header::ACCEPT, "text/html") > 0.0;
+    if wants_page {
+        response = (StatusCode::UNAUTHORIZED, dashboard::page()).into_response();
+    } else if !request.headers().contains_key("x-requested-with") {
+        let basic = HeaderValue::from_static(r#"Basic realm="Hourmark: any user, and a key as the password""#);
+        response.headers_mut().append(header::WWW_AUTHENTICATE, basic);
+    }
+    response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    response
+}
+
+fn starting() -> Problem {
+    let detail = "the node is starting: opening its files";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retry_after(RETRY_AFTER)
+}
+
+/// A time in RFC 3339, to the second.
+pub(super) fn written(ms: u64) -> String {
+    let second = i64::try_from(ms.min(EventTime::end().0) / 1000).expect("the end of event time is near");
+    jiff::Timestamp::from_second(second).expect("event times are within its years").to_string()
+}

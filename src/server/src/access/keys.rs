@@ -1,0 +1,296 @@
+//! The routes that list, create and remove keys.
+
+use super::audit::Audit;
+use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
+use crate::http::{Problem, flag, read_json, read_parameters};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use cluster::{Secret, SecretHash};
+use hourmark_auth::key;
+use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Right, check_name};
+use hourmark_auth::quota::Quota;
+use hourmark_auth::scope::Scope;
+use hourmark_model::domain::parse_duration;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use utoipa::ToSchema;
+
+/// How long an answer waits for all nodes to have the change on their disks: several of their reports.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pause in which this node learns of newer keys.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A key to create.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeyRequest {
+    /// What lists, refusals and the audit call it.
+    #[schema(example = "checkout-servers")]
+    pub name: String,
+    /// At least one.
+    pub can: Vec<Right>,
+    /// Names of apps, and prefixes with a `*` at their end; without it, all apps.
+    #[schema(example = json!(["checkout*"]))]
+    pub apps: Option<Vec<String>>,
+    /// After how long it ends; without it, never.
+    #[schema(example = "90d")]
+    pub expires: Option<String>,
+    /// Events that it may send to each node.
+    #[schema(minimum = 1)]
+    pub events_per_second: Option<u64>,
+    /// Apps without events that it may begin through each node.
+    #[schema(minimum = 1)]
+    pub new_apps_per_hour: Option<u64>,
+    /// Bytes of its requests in progress at each node.
+    #[schema(minimum = 1)]
+    pub bytes_in_flight: Option<u64>,
+    /// The SHA-256, in hexadecimal, of a random secret that the caller has drawn. The request may then be repeated. Without it the
+    /// node draws the secret.
+    pub secret_sha256: Option<String>,
+}
+
+/// A key, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct KeyAnswer {
+    /// Its name.
+    pub name: String,
+    /// What it allows.
+    pub can: Vec<Right>,
+    /// The apps that it is for.
+    pub apps: Vec<String>,
+    /// When it was created.
+    pub created: String,
+    /// When it ends.
+    #[schema(required)]
+    pub expires: Option<String>,
+    /// Events that it may send to each node.
+    #[schema(required)]
+    pub events_per_second: Option<u64>,
+    /// Apps without events that it may begin through each node.
+    #[schema(required)]
+    pub new_apps_per_hour: Option<u64>,
+    /// Bytes of its requests in progress at each node.
+    #[schema(required)]
+    pub bytes_in_flight: Option<u64>,
+}
+
+/// All keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct KeysAnswer {
+    /// By name.
+    pub keys: Vec<KeyAnswer>,
+}
+
+/// What has become of a change of the keys.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct KeyChange {
+    /// The secret of a new key, if the node has drawn it. It is shown only here.
+    #[schema(required)]
+    pub secret: Option<String>,
+    /// Whether the cluster has an admin key for all apps now, so that every request needs a key.
+    pub closed: bool,
+    /// Nodes that have not confirmed the change. They go by the keys that they know until they catch up.
+    pub pending_nodes: Vec<u64>,
+}
+
+/// The keys, without their secrets.
+#[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
+    (status = 200, description = "As far as this node knows them", body = KeysAnswer)
+))]
+pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysAnswer>, Problem> {
+    let table = gate.table()?;
+    let keys = table.stored.iter().map(|(name, key)| KeyAnswer {
+        name: name.clone(),
+        can: key.rights.iter().copied().collect(),
+        apps: key.apps.texts(),
+        created: written(key.created_ms),
+        expires: key.expires_ms.map(written),
+        events_per_second: key.quota.events_per_second,
+        new_apps_per_hour: key.quota.new_apps_per_hour,
+        bytes_in_flight: key.quota.bytes_in_flight,
+    });
+    Ok(Json(KeysAnswer { keys: keys.collect() }))
+}
+
+/// Creates a key. The first admin key closes the cluster: from then on every request needs a key.
+#[utoipa::path(post, path = "/v1/keys", tag = "access", request_body = KeyRequest, responses(
+    (status = 200, description = "It is stored", body = KeyChange),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "`key_exists`, `no_admin_key`, `too_many_keys`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "`unavailable`: it may be stored or not", body = Problem, content_type = "application/problem+json")
+))]
+pub(super) async fn create_key(
+    State(gate): State<KeyGate>,
+    audit: Audit,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<KeyChange>, Problem> {
+    let request: KeyRequest = read_json(&headers, body).await?;
+    let (hash, secret) = match &request.secret_sha256 {
+        Some(text) => {
+            let refusal = || Problem::bad_parameter("secret_sha256", "takes 64 hexadecimal digits");
+            (SecretHash::parse(text).ok_or_else(refusal)?, None)
+        }
+        None => {
+            let secret = Secret::draw(KEY_PREFIX, &*gate.environment().entropy);
+            (secret.hash(), Some(secret.reveal().to_owned()))
+        }
+    };
+    let (name, key) = (&request.name, request.key(hash, gate.environment().clock.now_ms())?);
+    gate.updated_cluster()?;
+    audit.begin(&format!("create key {name}: {}", described(&key)), false).await?;
+    let changed = change(&gate, |keys| add(keys, name, &key)).await?;
+    Ok(Json(KeyChange { secret, ..changed }))
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Removal {
+    open: Option<String>,
+}
+
+/// Removes a key.
+#[utoipa::path(delete, path = "/v1/keys/{name}", tag = "access",
+    params(
+        ("name" = String, Path, description = "The key's name"),
+        ("open" = Option<bool>, Query, description = "Also if it is the last admin key, which opens the cluster to everybody")
+    ),
+    responses(
+        (status = 200, description = "It is gone", body = KeyChange),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`no_such_key`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`last_admin_key`, `feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: it may be gone or not", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub(super) async fn remove_key(
+    State(gate): State<KeyGate>,
+    audit: Audit,
+    path: Result<Path<String>, PathRejection>,
+    uri: Uri,
+) -> Result<Json<KeyChange>, Problem> {
+    let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
+    check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
+    let opens = flag("open", read_parameters::<Removal>(&uri)?.open.as_deref())?;
+    gate.updated_cluster()?;
+    audit.begin(&format!("remove key {name}"), false).await?;
+    let now_ms = gate.environment().clock.now_ms();
+    change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
+}
+
+impl KeyRequest {
+    fn key(&self, hash: SecretHash, now_ms: u64) -> Result<Key, Problem> {
+        check_name(&self.name).map_err(|why| Problem::bad_parameter("name", why))?;
+        let rights: BTreeSet<Right> = self.can.iter().copied().collect();
+        if rights.is_empty() {
+            return Err(Problem::bad_parameter("can", "takes at least one of write, read and admin"));
+        }
+        let apps = self.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
+        let limit = |name, limit: Option<u64>| match limit {
+            Some(0) => Err(Problem::bad_parameter(name, "must be at least 1; leave it out for no limit")),
+            limit => Ok(limit),
+        };
+        let quota = Quota {
+            events_per_second: limit("events_per_second", self.events_per_second)?,
+            new_apps_per_hour: limit("new_apps_per_hour", self.new_apps_per_hour)?,
+            bytes_in_flight: limit("bytes_in_flight", self.bytes_in_flight)?,
+        };
+        let expires_ms = self.expires.as_deref().map(|text| expiry(text, now_ms)).transpose()?;
+        let apps = apps.map_err(|why| Problem::bad_parameter("apps", why))?;
+        Ok(Key { hash, rights, apps, created_ms: now_ms, expires_ms, quota })
+    }
+}
+
+fn described(key: &Key) -> String {
+    let rights: Vec<String> = key.rights.iter().map(Right::to_string).collect();
+    let Quota { events_per_second, new_apps_per_hour, bytes_in_flight } = key.quota;
+    let quotas = [
+        (events_per_second, "events a second"),
+        (new_apps_per_hour, "new apps an hour"),
+        (bytes_in_flight, "bytes in flight"),
+    ];
+    let quotas = quotas.into_iter().filter_map(|(most, what)| Some(format!(", {} {what}", most?)));
+    let limits: String =
+        key.expires_ms.map(|end| format!(" until {}", written(end))).into_iter().chain(quotas).collect();
+    format!("{} for {}{limits}", rights.join(","), key.apps.texts().join(","))
+}
+
+/// The end of something that `expires` after this time, in ms since 1970.
+pub(super) fn expiry(expires: &str, now_ms: u64) -> Result<u64, Problem> {
+    let after = parse_duration(expires).filter(|after| *after >= Duration::from_secs(1));
+    let after =
+        after.ok_or_else(|| Problem::bad_parameter("expires", "takes a duration from 1s on, like 12h or 90d"))?;
+    Ok(now_ms.saturating_add(u64::try_from(after.as_millis()).unwrap_or(u64::MAX)))
+}
+
+fn conflict(code: &'static str, detail: impl Into<String>) -> Result<(), Problem> {
+    Err(Problem::new(StatusCode::CONFLICT, code, detail))
+}
+
+fn add(keys: &mut Keys, name: &str, key: &Key) -> Result<(), Problem> {
+    match keys.iter().find(|(known, its)| *known == name || its.hash == key.hash) {
+        // A repeat has other times.
+        Some((known, its))
+            if known == name
+                && *its == (Key { created_ms: its.created_ms, expires_ms: its.expires_ms, ..key.clone() }) =>
+        {
+            return Ok(());
+        }
+        Some((known, _)) if known == name => {
+            return conflict("key_exists", format!("there is a key {name} already: remove it, or choose another name"));
+        }
+        Some((known, _)) => return conflict("key_exists", format!("the key {known} has this secret already")),
+        None => {}
+    }
+    if key.can(Right::Admin) && !key.is_unlimited_admin() && !keys.values().any(Key::is_unlimited_admin) {
+        return conflict("no_admin_key", "the first admin key closes the cluster, so it has to be for all apps");
+    }
+    if keys.len() >= KEYS_MAX {
+        return conflict("too_many_keys", format!("a cluster can have {KEYS_MAX} keys: remove some"));
+    }
+    keys.insert(name.to_owned(), key.clone());
+    Ok(())
+}
+
+fn remove(keys: &mut Keys, name: &str, opens: bool, now_ms: u64) -> Result<(), Problem> {
+    let unknown = || Problem::new(StatusCode::NOT_FOUND, "no_such_key", format!("there is no key {name}"));
+    let removed = keys.remove(name).ok_or_else(unknown)?;
+    let mut admins = keys.values().filter(|key| key.is_unlimited_admin()).peekable();
+    match (removed.is_unlimited_admin(), admins.peek().is_some()) {
+        (true, false) if !opens => conflict(
+            "last_admin_key",
+            format!(
+                "without {name} the cluster is open to everybody: create another admin key first, or add --open (open=true)"
+            ),
+        ),
+        (true, true) if !removed.has_expired(now_ms) && admins.all(|key| key.has_expired(now_ms)) => {
+            conflict("last_admin_key", format!("all admin keys but {name} have expired: create another one first"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Edits the newest keys, and waits a little for all nodes to have them.
+async fn change(gate: &KeyGate, edit: impl Fn(&mut Keys) -> Result<(), Problem>) -> Result<KeyChange, Problem> {
+    let (access, deadline) = (gate.updated_cluster()?.access(), Instant::now() + DECISION_TIMEOUT);
+    loop {
+        let table = gate.table()?;
+        let mut keys = table.stored.clone();
+        edit(&mut keys)?;
+        let changed = access.change_keys(table.revision, key::encode(&keys), deadline).await;
+        let unknown = |error| Problem::unavailable(format!("{error}; it may have been done or not"), RETRY_AFTER);
+        if let Some(revision) = changed.map_err(unknown)? {
+            let pending = access.pending_nodes(revision, Instant::now() + CONFIRMATION_TIMEOUT).await;
+            let (closed, pending_nodes) =
+                (keys.values().any(Key::is_unlimited_admin), pending.iter().map(|id| id.0).collect());
+            return Ok(KeyChange { secret: None, closed, pending_nodes });
+        }
+        sleep(CONFLICT_PAUSE).await;
+    }
+}

@@ -1,0 +1,58 @@
+//! What erasing and the retention need from the rest of the node.
+
+use async_trait::async_trait;
+use cluster::NodeId;
+use hourmark_model::domain::{Erased, Expiry, ProducerId, Retention, Window};
+use hourmark_model::format::{Command, Token};
+use std::collections::BTreeSet;
+
+/// Gives commands to partitions. `src/node` implements it.
+#[async_trait]
+pub trait Eraser: Send + Sync + 'static {
+    /// Has all partitions that it concerns carry out a command. With a `key`, each does so once, however often this is called.
+    async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError>;
+
+    /// The retention as far as this node knows it, now.
+    fn expiry(&self) -> Expiry;
+
+    /// The window as far as this node knows it.
+    fn window(&self) -> Window;
+
+    /// Changes the cluster's settings, and returns their revision and window. `base`: only if they have this revision now.
+    async fn set(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        base: Option<u64>,
+    ) -> Result<(u64, Window), CommandError>;
+}
+
+/// What a command has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// What it has found.
+    pub erased: Erased,
+    /// Whether any partition had it before.
+    pub is_repeat: bool,
+    /// Where it stands in the logs.
+    pub token: Token,
+    /// Nodes with replicas that are not known to have carried it out yet.
+    pub pending_nodes: BTreeSet<NodeId>,
+}
+
+/// Why a command has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CommandError {
+    /// These nodes would not understand it. Nothing was done.
+    #[error("not all nodes can do this yet: update or remove node {0}")]
+    OldNodes(String),
+    /// The settings have another revision. Nothing was done.
+    #[error("the settings were changed meanwhile: read them again")]
+    Conflict,
+    /// It does not fit into an entry of the log.
+    #[error("the selection is too large for an entry of the log: send it in parts")]
+    TooLarge,
+    /// It may be carried out by some partitions, all or none.
+    #[error("{0}; it may have been done or not: repeat it, with the same Idempotency-Key if it has one")]
+    Unavailable(String),
+}

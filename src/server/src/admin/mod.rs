@@ -1,0 +1,17 @@
+//! What operators ask a node: whether it is alive, whether it serves, how far it is, and what it holds.
+//!
+//! `/healthz` says that the process is alive. `/readyz` says whether the node serves reads and writes, and if not, why.
+//! `/v1/cluster` shows the cluster as this node knows it, `/v1/digest` the digests of its replicas (equal at equal offsets,
+//! if nothing is wrong), `/v1/quarantine` the entries that could not be aggregated, and `/metrics` all metrics.
+//! `/v1/nodes` drains and removes nodes. `/v1/erase` and `DELETE /v1/apps` erase hours, and
+//! `/v1/settings` says how long they are kept.
+
+mod eraser;
+mod routes;
+mod source;
+
+pub use eraser::{CommandError, Eraser, Outcome};
+pub use routes::endpoints;
+pub use routes::erase::erase_endpoints;
+pub use routes::starting::Starting;
+pub use source::{Progress, Source};

@@ -1,0 +1,72 @@
+//! What the routes that give commands share: how requests are read, and outcomes answered.
+
+use super::state::RETRY_AFTER;
+use crate::admin::eraser::{CommandError, Eraser};
+use crate::http::{Problem, read_parameters};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use hourmark_api::EraseAnswer;
+use hourmark_model::domain::{Erased, ProducerId, Selection};
+use hourmark_model::format::Command;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+/// The parameters of routes that have a body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DryRun {
+    pub dry_run: Option<String>,
+}
+
+/// Reads the query string. An empty value is refused: a variable that a script has not set must not widen what is erased.
+pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
+    let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
+    match pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).find(|(_, value)| value.is_empty()) {
+        Some((name, _)) => Err(Problem::bad_parameter(name, "has no value")),
+        None => read_parameters(uri),
+    }
+}
+
+/// The request's `Idempotency-Key`, as the producer that partitions remember it by.
+pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
+    let key = key.to_str().ok().filter(|key| (1..=200).contains(&key.len()));
+    // No producer of events has such a name, because a header's value cannot begin with a blank.
+    let producer = key.and_then(|key| ProducerId::new(&format!(" {key}")));
+    producer
+        .map(Some)
+        .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "takes 1 to 200 printable ASCII characters"))
+}
+
+/// Erases the selection, or only counts it.
+pub async fn give(
+    eraser: &dyn Eraser,
+    selection: Selection,
+    dry_run: bool,
+    key: Option<ProducerId>,
+) -> Result<EraseAnswer, Problem> {
+    let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
+    let outcome = eraser.give(command, key).await?;
+    let Erased { apps, hours, events } = outcome.erased;
+    let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
+    Ok(EraseAnswer {
+        apps,
+        hours,
+        events,
+        dry_run,
+        repeated: outcome.is_repeat,
+        token: outcome.token.to_string(),
+        pending_nodes,
+    })
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Problem {
+        let conflict = |code| Problem::new(StatusCode::CONFLICT, code, error.to_string());
+        match error {
+            CommandError::OldNodes(_) => conflict("feature_level"),
+            CommandError::Conflict => conflict("settings_changed"),
+            CommandError::TooLarge => Problem::bad_parameter("body", error),
+            CommandError::Unavailable(_) => Problem::unavailable(error.to_string(), RETRY_AFTER),
+        }
+    }
+}

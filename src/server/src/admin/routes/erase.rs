@@ -1,0 +1,204 @@
+//! The routes that erase hours of apps.
+
+use super::commands::{self, DryRun, give, key};
+use super::settings;
+use crate::access::{Audit, Caller};
+use crate::admin::eraser::Eraser;
+use crate::http::{Endpoints, Problem, flag, read_json};
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Uri};
+use axum::routing::{delete, get, post};
+use axum::{Json, Router};
+use cluster::SecretHash;
+use hourmark_api::{EraseAnswer, EraseRequest, RANGES_MAX};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, Hour, Selection};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use utoipa::OpenApi;
+
+/// The audit names the first so many ranges of a request.
+const AUDITED_RANGES_MAX: usize = 20;
+
+/// The routes that erase, and those of the settings.
+pub fn erase_endpoints(eraser: Arc<dyn Eraser>) -> Endpoints {
+    let routes = Router::new()
+        .route("/v1/apps", delete(erase_apps))
+        .route("/v1/apps/{app_id}", delete(erase_app))
+        .route("/v1/erase", post(erase_ranges))
+        .route("/v1/settings", get(settings::settings).put(settings::change_settings))
+        .with_state(eraser);
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+}
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(erase_app, erase_apps, erase_ranges, settings::settings, settings::change_settings),
+    tags((name = "erase", description = "Erasing hours, and how long they are kept"))
+)]
+struct Api;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AppParameters {
+    from: Option<String>,
+    to: Option<String>,
+    dry_run: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AppsParameters {
+    prefix: Option<String>,
+    all: Option<String>,
+    from: Option<String>,
+    to: Option<String>,
+    dry_run: Option<String>,
+}
+
+/// Erases an app, or some of its hours.
+///
+/// All events that were acked before the request go, and none that are sent after its answer.
+#[utoipa::path(delete, path = "/v1/apps/{app_id}", tag = "erase",
+    params(
+        ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
+        ("from" = Option<String>, Query, description = "The start of the first hour"),
+        ("to" = Option<String>, Query, description = "The end of the last hour"),
+        ("dry_run" = Option<bool>, Query, description = "Only count"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+    ),
+    responses(
+        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn erase_app(
+    State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
+    path: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Json<EraseAnswer>, Problem> {
+    let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
+    let AppParameters { from, to, dry_run } = commands::parameters(&uri)?;
+    let (app, hours) = (app(&name)?, hours(from, to)?);
+    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    allowance.check_app(&name)?;
+    audit.begin(&format!("erase app {}", described(&name, &hours)), dry_run).await?;
+    give(&*eraser, Selection::Named([(app, vec![hours])].into()), dry_run, key).await.map(Json)
+}
+
+/// Erases the apps that have a prefix, or some hours of all apps.
+#[utoipa::path(delete, path = "/v1/apps", tag = "erase",
+    params(
+        ("prefix" = Option<String>, Query, description = "Apps whose names begin so"),
+        ("all" = Option<bool>, Query, description = "All apps, instead of a prefix"),
+        ("from" = Option<String>, Query, description = "The start of the first hour"),
+        ("to" = Option<String>, Query, description = "The end of the last hour"),
+        ("dry_run" = Option<bool>, Query, description = "Only count"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+    ),
+    responses(
+        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn erase_apps(
+    State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Json<EraseAnswer>, Problem> {
+    let AppsParameters { prefix, all, from, to, dry_run } = commands::parameters(&uri)?;
+    if prefix.is_some() == flag("all", all.as_deref())? {
+        return Err(Problem::bad_parameter("prefix", "give either a prefix, or all=true"));
+    }
+    let prefix = prefix.unwrap_or_default();
+    if prefix.len() > APP_ID_BYTES_MAX {
+        return Err(Problem::bad_parameter("prefix", "is longer than any app id"));
+    }
+    let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    allowance.check_prefix(&prefix)?;
+    audit.begin(&format!("erase apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
+    give(&*eraser, Selection::Prefix(prefix, hours), dry_run, key).await.map(Json)
+}
+
+/// Erases hours of many apps, whatever their names are.
+#[utoipa::path(post, path = "/v1/erase", tag = "erase", request_body = EraseRequest,
+    params(
+        ("dry_run" = Option<bool>, Query, description = "Only count"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+    ),
+    responses(
+        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn erase_ranges(
+    State(eraser): State<Arc<dyn Eraser>>,
+    Caller(allowance): Caller,
+    audit: Audit,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<EraseAnswer>, Problem> {
+    let DryRun { dry_run } = commands::parameters(&uri)?;
+    let EraseRequest { ranges } = read_json(&headers, body).await?;
+    if ranges.len() > RANGES_MAX {
+        return Err(Problem::bad_parameter("ranges", format!("are more than {RANGES_MAX}: send them in parts")));
+    }
+    let mut apps: BTreeMap<AppId, Vec<Range<Hour>>> = BTreeMap::new();
+    for range in ranges {
+        apps.entry(app(&range.app_id)?).or_default().push(hours(range.from, range.to)?);
+    }
+    apps.values_mut().for_each(|ranges| ranges.sort_by_key(|range| range.start));
+    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    apps.keys().try_for_each(|app| allowance.check_app(app.as_str()))?;
+    let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
+    let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();
+    let count: usize = apps.values().map(Vec::len).sum();
+    audit.begin(&format!("erase {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
+    give(&*eraser, Selection::Named(apps), dry_run, key).await.map(Json)
+}
+
+/// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.
+fn described(name: &str, hours: &Range<Hour>) -> String {
+    let from = (hours.start > Hour(0)).then(|| format!(" from {}", hours.start));
+    let range: String =
+        from.into_iter().chain((hours.end < Hour(u32::MAX)).then(|| format!(" to {}", hours.end))).collect();
+    match range.is_empty() && !name.is_empty() {
+        true => format!("sha256:{}", SecretHash::of(name.as_bytes()).short()),
+        false => format!("{name:?}{range}"),
+    }
+}
+
+fn app(name: &str) -> Result<AppId, Problem> {
+    AppId::new(name).map_err(|error| Problem::bad_parameter("app_id", error))
+}
+
+fn hours(from: Option<String>, to: Option<String>) -> Result<Range<Hour>, Problem> {
+    let start = from.map_or(Ok(Hour(0)), |from| border("from", &from))?;
+    let end = to.map_or(Ok(Hour(u32::MAX)), |to| border("to", &to))?;
+    if start < end { Ok(start..end) } else { Err(Problem::bad_parameter("to", "does not lie after from")) }
+}
+
+/// A time within an hour is refused: rounding it either way would erase or keep what was not meant.
+fn border(name: &str, text: &str) -> Result<Hour, Problem> {
+    let why = match Hour::parse_border(text) {
+        Some(time) if time.hour().start() == time => return Ok(time.hour()),
+        Some(time) => format!("only whole hours can be erased: say {} or {}", time.hour(), time.hour().end().hour()),
+        None => format!("{text:?} is no time like 2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z"),
+    };
+    Err(Problem::bad_parameter(name, why))
+}

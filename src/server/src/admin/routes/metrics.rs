@@ -1,0 +1,54 @@
+//! `GET /metrics`: the inside of this node, and the busiest apps for who asks for them.
+
+use super::state::Admin;
+use crate::http::{Problem, read_parameters};
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri, header};
+use axum::response::{IntoResponse, Response};
+use hourmark_metrics::{Exposition, Metrics};
+use hourmark_model::domain::AppId;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// Each app has 15 series. The description of the parameter names this number.
+const APPS_MAX: usize = 1000;
+
+/// The parameters of a scrape. Others are passed over: scrapers and proxies add their own.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct Parameters {
+    /// Add the figures of so many apps: those with the most events in the running window. Every node gives the same ones.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
+    apps: Option<String>,
+    /// With `apps`: only apps whose names begin with this.
+    prefix: Option<String>,
+}
+
+/// All metrics of this node, as Prometheus text, or as OpenMetrics text if `Accept` prefers it.
+#[utoipa::path(get, path = "/metrics", tag = "operation", params(Parameters), responses(
+    (status = 200, description = "Prometheus text 0.0.4 or OpenMetrics 1.0", content(
+        (String = "text/plain"),
+        (String = "application/openmetrics-text")
+    )),
+    (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
+))]
+pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+    let Parameters { apps, prefix } = read_parameters(&uri)?;
+    prefix.as_deref().map(AppId::check).transpose().map_err(|error| Problem::bad_parameter("prefix", error))?;
+    let apps = match apps.map(|text| text.parse()) {
+        None => String::new(),
+        Some(Ok(count @ 1..=APPS_MAX)) => admin.source.busiest_apps(&prefix.unwrap_or_default(), count).await,
+        Some(_) => return Err(Problem::bad_parameter("apps", format!("is not a number from 1 to {APPS_MAX}"))),
+    };
+    admin.metrics.board.show(admin.source.figures().await);
+    Ok(metrics_answer(&headers, &admin.metrics, &apps))
+}
+
+/// The metrics of this node, and those in the text `apps`, in the format that the request wants.
+pub fn metrics_answer(headers: &HeaderMap, metrics: &Metrics, apps: &str) -> Response {
+    let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    let exposition = Exposition::wanted(accept);
+    let mut text = metrics.text(exposition);
+    exposition.extend(&mut text, apps);
+    ([(header::CONTENT_TYPE, exposition.media_type()), (header::VARY, "accept")], text).into_response()
+}

@@ -1,0 +1,105 @@
+//! The routes of the settings that can change while a cluster runs.
+
+use super::commands::{self, DryRun, give, key};
+use crate::access::Audit;
+use crate::admin::eraser::Eraser;
+use crate::http::{Problem, flag, read_json};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use hourmark_api::{FOREVER, Settings, SettingsChange};
+use hourmark_model::domain::{AppId, Expiry, Retention, Selection, Window, format_duration, parse_duration};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An old event may have to be compared with each of them.
+const PREFIXES_MAX: usize = 256;
+
+/// How long hours are kept, and whether they have quarters.
+#[utoipa::path(get, path = "/v1/settings", tag = "erase", responses(
+    (status = 200, description = "As far as this node knows them", body = Settings)
+))]
+pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Settings> {
+    Json(written(&eraser.expiry(), eraser.window()))
+}
+
+/// Replaces the settings, and erases what has expired by the new ones.
+#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Settings,
+    params(
+        ("dry_run" = Option<bool>, Query, description = "Change nothing, and count what would expire"),
+        ("Idempotency-Key" = Option<String>, Header, description = "A repeat with it gets the same numbers. Needs `revision`")
+    ),
+    responses(
+        (status = 200, description = "All partitions go by them", body = SettingsChange),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: they may have changed or not", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub(super) async fn change_settings(
+    State(eraser): State<Arc<dyn Eraser>>,
+    audit: Audit,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<SettingsChange>, Problem> {
+    let DryRun { dry_run } = commands::parameters(&uri)?;
+    let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
+    let wanted: Settings = read_json(&headers, body).await?;
+    if key.is_some() && wanted.revision.is_none() && !dry_run {
+        // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
+        let why =
+            "is needed beside an Idempotency-Key, so that a repeat undoes no later change: GET /v1/settings has it";
+        return Err(Problem::bad_parameter("revision", why));
+    }
+    let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
+    let mut window = wanted.window.unwrap_or_else(|| eraser.window());
+    let what =
+        format!("set retention {}, by prefix {:?}, window {window}", wanted.retention, wanted.retention_by_prefix);
+    audit.begin(&what, dry_run).await?;
+    if !dry_run {
+        (expiry.revision, window) = eraser.set(&expiry.retention, wanted.window, wanted.revision).await?;
+    }
+    let settings = written(&expiry, window);
+    let expired = give(&*eraser, Selection::Expired(expiry), dry_run, key).await?;
+    Ok(Json(SettingsChange { settings, expired }))
+}
+
+fn retention(settings: &Settings) -> Result<Retention, Problem> {
+    let name = "retention_by_prefix";
+    if settings.retention_by_prefix.len() > PREFIXES_MAX {
+        return Err(Problem::bad_parameter(name, format!("has more than {PREFIXES_MAX} prefixes")));
+    }
+    let mut retention = Retention([(String::new(), hours("retention", &settings.retention)?)].into());
+    for (prefix, kept) in &settings.retention_by_prefix {
+        AppId::check(prefix).map_err(|error| Problem::bad_parameter(name, format!("{prefix:?}: {error}")))?;
+        retention.0.insert(prefix.clone(), hours(name, kept)?);
+    }
+    Ok(retention)
+}
+
+/// Minutes are refused even if they make whole hours, because whoever writes `60m` may mean months.
+fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
+    if text == FOREVER {
+        return Ok(None);
+    }
+    let duration = parse_duration(text).filter(|_| !text.contains(['m', 's']));
+    let hours = duration.and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok()).filter(|hours| *hours > 0);
+    let refusal =
+        || Problem::bad_parameter(name, format!("{text:?} is not hours or days, like 36h or 90d, or {FOREVER}"));
+    hours.map(Some).ok_or_else(refusal)
+}
+
+fn written(expiry: &Expiry, window: Window) -> Settings {
+    let text = |hours: Option<u32>| {
+        hours.map_or(FOREVER.to_owned(), |hours| format_duration(Duration::from_hours(hours.into())))
+    };
+    let mut rules = expiry.retention.0.clone();
+    Settings {
+        retention: text(rules.remove("").flatten()),
+        retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, text(hours))).collect(),
+        window: Some(window),
+        revision: Some(expiry.revision),
+    }
+}

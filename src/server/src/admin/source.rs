@@ -1,0 +1,60 @@
+//! What this module needs from the rest of the node.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::{NodeId, PartitionId};
+use hourmark_api::{Digest, QuarantinedEntry, SecurityAnswer, SettingsAnswer};
+use hourmark_metrics::Figures;
+
+/// The source of the answers. `src/node` implements it, so that this module needs no other one.
+#[async_trait]
+pub trait Source: Send + Sync + 'static {
+    /// The cluster, as this node knows it.
+    fn status(&self) -> cluster::Status;
+
+    /// Settings that all nodes of the cluster share.
+    fn settings(&self) -> SettingsAnswer;
+
+    /// What protects this node.
+    fn security(&self) -> SecurityAnswer;
+
+    /// Disk space of this node, in bytes, if it can be determined.
+    async fn disk_used_bytes(&self) -> Option<u64>;
+
+    /// Whether this node serves reads and writes; the error says why not.
+    fn ready(&self) -> Result<(), String>;
+
+    /// How far a partition's events are aggregated: as this node's replica knows it, or else the leader if it answers soon.
+    async fn progress(&self, partition: PartitionId) -> Option<Progress>;
+
+    /// Digests of this node's replicas, by partition.
+    async fn digests(&self) -> Result<Vec<Digest>, String>;
+
+    /// The quarantined entries of this node's replicas, by partition and offset; at most `entries_max`.
+    async fn quarantined(&self, entries_max: usize) -> Result<Vec<QuarantinedEntry>, String>;
+
+    /// The bytes of a quarantined entry.
+    async fn quarantined_payload(&self, partition: PartitionId, offset: u64) -> Result<Option<Bytes>, String>;
+
+    /// Drains a node (`true`), or ends its draining. Returns `false` if no other node could take its replicas. An error says
+    /// why nothing could be decided.
+    async fn drain_node(&self, node: NodeId, drains: bool) -> Result<bool, String>;
+
+    /// Removes a node for good. Returns `false` if there is no such node, or if it is the last one.
+    async fn remove_node(&self, node: NodeId) -> Result<bool, String>;
+
+    /// The figures on `/metrics` that are read when someone asks for them.
+    async fn figures(&self) -> Figures;
+
+    /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
+    async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;
+}
+
+/// How far the events of a partition are aggregated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The stored rollups hold all events up to and including this offset; `None` before the first checkpoint.
+    pub consumed_offset: Option<u64>,
+    /// Number of events behind it.
+    pub lag_events: u64,
+}

@@ -1,0 +1,87 @@
+//! The refusals of events: status, code, and when to try again.
+
+use crate::http::Problem;
+use axum::http::StatusCode;
+use hourmark_ingest::admission::Overloaded;
+use hourmark_ingest::append::AppendError;
+use hourmark_ingest::body::DecompressError;
+use hourmark_ingest::intake::Error;
+use std::time::Duration;
+
+/// The advice for refusals after which some events may count.
+const RETRY_IS_SAFE: &str = "sending them again with the same Hourmark-Producer and Hourmark-Sequence is safe";
+
+/// When to retry at an overloaded node, or if a partition has no leader.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// When to retry if the leader's disk is full: another node may lead a moment later.
+const RETRY_AFTER_DISK: Duration = Duration::from_secs(2);
+/// When to retry at a node whose clock is wrong: another node can accept the events sooner.
+const RETRY_AFTER_CLOCK: Duration = Duration::from_secs(10);
+/// When to retry if a partition remembers too many producers: it forgets silent ones by the hour.
+const RETRY_AFTER_PRODUCERS: Duration = Duration::from_secs(60);
+
+/// The refusal of a body whose client has paused for too long.
+pub fn stalled(after: Duration) -> Problem {
+    let seconds = after.as_secs();
+    let detail =
+        format!("nothing of the body came for {seconds} s; nothing was stored, send it again, or in smaller parts");
+    Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail)
+}
+
+/// The refusal of a body beyond a limit of its size.
+pub fn too_large(detail: String) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: send it as several requests"))
+}
+
+/// The refusal of a request that exceeds the budget of the node or of its key.
+pub fn overloaded(error: Overloaded) -> Problem {
+    if let Overloaded::Key(denied) = error {
+        return denied.into();
+    }
+    let detail = format!("{error}; nothing was stored, send it again");
+    Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail).retry_after(RETRY_AFTER)
+}
+
+/// The refusal for an error of [`Intake::accept`](hourmark_ingest::Intake::accept).
+pub fn refusal(error: Error) -> Problem {
+    let conflict = |code, advice: &str| Problem::new(StatusCode::CONFLICT, code, format!("{error}: {advice}"));
+    match &error {
+        Error::Overloaded(error) | Error::Decompress(DecompressError::Overloaded(error)) => overloaded(error.clone()),
+        Error::Denied(denied) => denied.clone().into(),
+        Error::Decompress(DecompressError::TooLarge(_))
+        | Error::BatchTooLarge(_)
+        | Error::Append(AppendError::TooLarge) => too_large(error.to_string()),
+        Error::Decompress(DecompressError::Damaged(cause)) => {
+            let detail = format!("the body is not what its Content-Encoding or its first bytes say: {cause}");
+            Problem::new(StatusCode::BAD_REQUEST, "invalid_encoding", detail)
+        }
+        Error::Unread(_) => Problem::new(StatusCode::BAD_REQUEST, "unreadable_body", error.to_string()),
+        Error::Unsupported(_) => {
+            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", error.to_string())
+        }
+        Error::SequenceReused => conflict("sequence_reused", "give each body a sequence of its own"),
+        Error::SequenceExpired => conflict(
+            "sequence_expired",
+            "this attempt did not count, an earlier one may have; a new sequence counts anew",
+        ),
+        Error::PartlyRefused => {
+            conflict("partly_refused", "some of the events may count, and would count twice with a new sequence")
+        }
+        Error::TooManyProducers => {
+            let detail = format!("{error}: some of the events may count; {RETRY_IS_SAFE}");
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_producers", detail).retry_after(RETRY_AFTER_PRODUCERS)
+        }
+        Error::Append(AppendError::DiskFull) => {
+            let detail = format!("{error}: some of the events may count; {RETRY_IS_SAFE}. Reads are served");
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "disk_full", detail).retry_after(RETRY_AFTER_DISK)
+        }
+        Error::Append(AppendError::ClockSkew) => {
+            let detail = format!("{error}: set the clocks right. Some of the events may count; {RETRY_IS_SAFE}");
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "clock_skew", detail).retry_after(RETRY_AFTER_CLOCK)
+        }
+        Error::Append(AppendError::Unavailable(_)) => {
+            let detail = format!("{error}: some, all or none of the events may count; {RETRY_IS_SAFE}");
+            Problem::unavailable(detail, RETRY_AFTER)
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Reads the headers of a request that matter for its events.
+
+use crate::http::Problem;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use hourmark_ingest::intake::Declared;
+use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_readers::Encoding;
+
+/// The headers of a request, checked.
+pub struct Headers {
+    pub declared: Declared,
+    pub encoding: Encoding,
+    /// The producer, and the sequence that it gave to this request.
+    pub producer: Option<(ProducerId, Sequence)>,
+    /// `Content-Length`.
+    pub length: Option<usize>,
+}
+
+impl Headers {
+    /// Reads the headers. The refusal of an invalid value names the header.
+    pub fn of(headers: &HeaderMap) -> Result<Headers, Problem> {
+        let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        Ok(Headers { declared: declared(headers)?, encoding: encoding(headers)?, producer: producer(headers)?, length })
+    }
+}
+
+/// A header's name, as refusals write it and as it is looked up.
+struct Header {
+    title: &'static str,
+    name: HeaderName,
+}
+
+static PRODUCER: Header = Header { title: "Hourmark-Producer", name: HeaderName::from_static("hourmark-producer") };
+static SEQUENCE: Header = Header { title: "Hourmark-Sequence", name: HeaderName::from_static("hourmark-sequence") };
+
+fn ascii(value: &HeaderValue) -> Option<&str> {
+    value.to_str().ok()
+}
+
+fn declared(headers: &HeaderMap) -> Result<Declared, Problem> {
+    let Some(media_type) = headers.get(header::CONTENT_TYPE) else { return Ok(Declared::Nothing) };
+    ascii(media_type).and_then(Declared::named).ok_or_else(|| {
+        let detail = "send Content-Type: application/x-ndjson (one event a line), application/json, text/csv, application/vnd.hourmark.batch, or none to have the body recognised";
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
+    })
+}
+
+fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
+    let mut names = headers.get_all(header::CONTENT_ENCODING).iter();
+    let encoding = match (names.next(), names.next()) {
+        (None, _) => Some(Encoding::Identity),
+        (Some(name), None) => ascii(name).and_then(Encoding::named),
+        (Some(_), Some(_)) => None,
+    };
+    encoding.ok_or_else(|| {
+        let detail = "send Content-Encoding: gzip or zstd, once, or no compression";
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
+    })
+}
+
+fn producer(headers: &HeaderMap) -> Result<Option<(ProducerId, Sequence)>, Problem> {
+    let bad = |header: &Header, why: &str| Problem::bad_parameter(header.title, why);
+    let (producer, sequence) = match (text(headers, &PRODUCER)?, text(headers, &SEQUENCE)?) {
+        (None, None) => return Ok(None),
+        (Some(_), None) => return Err(bad(&SEQUENCE, "is missing: send both headers, or neither")),
+        (None, Some(_)) => return Err(bad(&PRODUCER, "is missing: send both headers, or neither")),
+        (Some(producer), Some(sequence)) => (producer, sequence),
+    };
+    let producer =
+        ProducerId::new(producer).ok_or_else(|| bad(&PRODUCER, "is not 1 to 256 bytes without control characters"))?;
+    let is_number = sequence.bytes().all(|byte| byte.is_ascii_digit());
+    let sequence = sequence.parse().ok().filter(|_| is_number);
+    let sequence = sequence.ok_or_else(|| bad(&SEQUENCE, "is not an integer from 0 to 2^64 - 1"))?;
+    Ok(Some((producer, Sequence(sequence))))
+}
+
+/// The value of a header that may be given once.
+fn text<'a>(headers: &'a HeaderMap, header: &'a Header) -> Result<Option<&'a str>, Problem> {
+    let mut values = headers.get_all(&header.name).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.next().is_some() {
+        return Err(Problem::bad_parameter(header.title, "stands there more than once"));
+    }
+    let text = std::str::from_utf8(value.as_bytes());
+    text.map(Some).map_err(|_| Problem::bad_parameter(header.title, "is not UTF-8"))
+}

@@ -1,0 +1,88 @@
+//! Reads the query parameters of a request with events.
+
+use crate::http::{Problem, read_parameters};
+use axum::http::Uri;
+use hourmark_model::domain::AppId;
+use hourmark_readers::{Mapping, REJECTIONS_LISTED_MAX, Voice};
+use serde::Deserialize;
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// Refused lines that are listed unless a request asks for more.
+const ERRORS_LISTED_DEFAULT: usize = 100;
+
+/// The longest name of a field, in letters.
+const NAME_MAX: usize = 256;
+
+/// The parameters, checked.
+pub struct Parameters {
+    /// The number of refused lines to list.
+    pub errors_max: usize,
+    pub is_strict: bool,
+    /// `None` if no option of it is given.
+    pub mapping: Option<Box<Mapping>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Given {
+    errors_max: Option<String>,
+    strict: Option<String>,
+    app: Option<String>,
+    fixed_app: Option<String>,
+    time: Option<String>,
+    value: Option<String>,
+    unit: Option<String>,
+    timezone: Option<String>,
+    date_order: Option<String>,
+    decimal: Option<String>,
+}
+
+impl Parameters {
+    /// Reads the parameters. The refusal of an invalid value names its parameter.
+    pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
+        if uri.query().is_none() {
+            return Ok(Parameters { errors_max: ERRORS_LISTED_DEFAULT, is_strict: false, mapping: None });
+        }
+        let given: Given = read_parameters(uri)?;
+        let errors_max = given.errors_max.as_ref().map_or(Ok(ERRORS_LISTED_DEFAULT), |text| {
+            let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
+            let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
+            number.ok_or_else(|| Problem::bad_parameter("errors_max", why()))
+        })?;
+        let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
+        let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "takes true or false"))?;
+        let mapping = given.mapping()?;
+        Ok(Parameters { errors_max, is_strict, mapping: (!mapping.is_empty()).then(|| Box::new(mapping)) })
+    }
+}
+
+impl Given {
+    fn mapping(self) -> Result<Mapping, Problem> {
+        if let Some(app) = &self.fixed_app {
+            AppId::check(app).map_err(|error| Problem::bad_parameter("fixed_app", error))?;
+            if self.app.is_some() {
+                return Err(Problem::bad_parameter("fixed_app", "cannot be given with app"));
+            }
+        }
+        let field = |parameter, name: Option<String>| match name {
+            Some(name) if name.chars().count() > NAME_MAX => Err(Problem::bad_parameter(parameter, "is too long")),
+            name => Ok(name),
+        };
+        Ok(Mapping {
+            app: field("app", self.app)?,
+            fixed_app: self.fixed_app,
+            time: field("time", self.time)?,
+            value: field("value", self.value)?,
+            unit: parse("unit", self.unit)?,
+            timezone: parse("timezone", self.timezone)?,
+            date_order: parse("date_order", self.date_order)?,
+            decimal: parse("decimal", self.decimal)?,
+            voice: Voice::Parameters,
+        })
+    }
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str, text: Option<String>) -> Result<Option<T>, Problem> {
+    text.map(|text| text.parse().map_err(|why| Problem::bad_parameter(name, why))).transpose()
+}

@@ -1,0 +1,62 @@
+//! Receives the body of a request within the node's budget.
+
+use super::errors;
+use crate::http::Problem;
+use axum::body::Body;
+use axum::http::StatusCode;
+use bytes::Bytes;
+use hourmark_ingest::admission::Permit;
+use hourmark_ingest::intake::Intake;
+use http_body_util::BodyExt;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Bodies up to this size are copied, so that the connection can reuse its buffer of at least 8 KiB.
+const COPIED_BYTES_MAX: usize = 1024;
+
+/// How long a client may pause while it sends a body. Meanwhile its request takes a part of the budget from others.
+pub const STALL_MAX: Duration = Duration::from_secs(15);
+
+/// Reserves the bytes of a body in the budget, if they are within the limit.
+fn reserve(intake: &Intake, bytes: usize, permit: &mut Permit) -> Result<(), Problem> {
+    let bytes_max = intake.settings().body_bytes_max;
+    if bytes > bytes_max {
+        return Err(errors::too_large(format!("the body has {bytes} bytes, more than {bytes_max}")));
+    }
+    permit.grow(bytes).map_err(errors::overloaded)
+}
+
+/// Receives a body, and reserves each piece in the budget. `length`: its `Content-Length`.
+pub async fn body(
+    intake: &Intake,
+    length: Option<usize>,
+    mut body: Body,
+    permit: &mut Permit,
+) -> Result<Bytes, Problem> {
+    let bytes_max = intake.settings().body_bytes_max;
+    if let Some(bytes) = length {
+        reserve(intake, bytes, permit)?;
+        // Refuses early what would not fit. The reservation is not kept: a client that announces a large body and sends it slowly must not
+        // block others.
+        permit.shrink(bytes);
+    }
+    let mut collected = intake.buffers().take(length);
+    while let Some(frame) = timeout(STALL_MAX, body.frame()).await.map_err(|_| errors::stalled(STALL_MAX))? {
+        let frame = frame.map_err(|error| {
+            let detail = format!("the body ended before its time: {error}");
+            Problem::new(StatusCode::BAD_REQUEST, "incomplete_body", detail)
+        })?;
+        let Ok(data) = frame.into_data() else { continue };
+        if collected.len() + data.len() > bytes_max {
+            return Err(errors::too_large(format!("the body has more than {bytes_max} bytes")));
+        }
+        permit.grow(data.len()).map_err(errors::overloaded)?;
+        if collected.is_empty() && length == Some(data.len()) {
+            // The whole body is in one piece, as for most small ones. `data` is a slice, which keeps the connection's whole buffer.
+            let is_small = data.len() <= COPIED_BYTES_MAX;
+            return Ok(if is_small { Bytes::copy_from_slice(&data) } else { data });
+        }
+        collected.extend_from_slice(&data);
+    }
+    Ok(intake.buffers().freeze(collected))
+}

@@ -1,0 +1,258 @@
+//! `GET /v1/export`: a row for each app, or for each app and step, as a file of any size.
+//!
+//! A page of the scan is read when the client has taken the one before. What can be refused is refused before the `200`. A failure after
+//! it breaks the body off, which HTTP tells from its end.
+
+mod columnar;
+mod file;
+mod row;
+#[cfg(test)]
+mod tests;
+
+use super::consistency;
+use super::respond::{Exchange, refusal};
+use super::series::apps;
+use crate::access::Caller;
+use crate::http::description::Binary;
+use crate::http::{Problem, read_parameters};
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, Version};
+use axum::response::Response;
+use axum::routing::get;
+use bytes::Bytes;
+use file::{File, Format};
+use futures::stream::{self, TryStreamExt as _};
+use hourmark_model::domain::{Hour, Quarter, Window};
+use hourmark_model::format::{AppFilter, Periods};
+use hourmark_query::error::Error;
+use hourmark_query::execute::Query;
+use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::time_range::{Cut, RangeText, Step, TimeRange, Times};
+use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::response::AsOf;
+use hourmark_query::scan::accumulator::Keep;
+use hourmark_query::scan::{PERIODS_MAX, Scan};
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use utoipa::{IntoParams, OpenApi};
+
+/// Exports that a node sends at a time. Each holds a page and its rows, some 10 MB, for as long as its client takes.
+const EXPORTS_MAX: usize = 4;
+
+/// The parameters of an export.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ExportParameters {
+    /// `csv` (default), `ndjson` or `parquet`.
+    #[param(pattern = "^(csv|ndjson|parquet)$")]
+    format: Option<String>,
+    /// Only this app.
+    app_id: Option<String>,
+    /// Only apps whose names begin with this.
+    prefix: Option<String>,
+    /// Only apps whose names have this in them; ASCII letters in either case.
+    contains: Option<String>,
+    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: a day before `to`.
+    #[param(example = "2026-11-22")]
+    from: Option<String>,
+    /// Windows that begin before this moment. Default: now.
+    #[param(example = "2026-11-23T00")]
+    to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`. The times of rows are UTC all the same.
+    #[param(example = "Europe/Paris")]
+    tz: Option<String>,
+    /// `total` (default): one row an app. Or one for each `hour`, `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps
+    /// quarters; at most 2500 of them.
+    #[param(pattern = "^(total|15m|hour|day|week|month)$")]
+    step: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    q: Option<String>,
+    /// Count the events that took less than so many ms.
+    #[param(example = "300")]
+    below: Option<String>,
+    /// Give the Apdex for a target of so many ms.
+    #[param(example = "300")]
+    apdex: Option<String>,
+    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    slo: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    after: Option<String>,
+}
+
+/// An export that was asked for.
+struct Export {
+    format: Format,
+    apps: Vec<AppFilter>,
+    range: TimeRange,
+    /// `None`: the whole range is one.
+    step: Option<Step>,
+    measures: Measures,
+    consistency: Consistency,
+}
+
+/// The periods that an export has rows for.
+struct Plan {
+    periods: Periods,
+    times: Times,
+    cut: Option<Cut>,
+}
+
+/// Its description, apart from that of the other questions: it has no `ETag`.
+#[derive(OpenApi)]
+#[openapi(paths(export))]
+pub struct Api;
+
+/// Its route.
+pub fn routes(query: Query) -> Router {
+    Router::new().route("/v1/export", get(export)).with_state((query, Arc::new(Semaphore::new(EXPORTS_MAX))))
+}
+
+/// A row for each app that has events in a range, or for each app and step, as a file.
+///
+/// The rows of an app are together, oldest first; the apps are in no order. They are sent as they are read: a body that breaks off is not
+/// whole.
+#[utoipa::path(
+    get,
+    path = "/v1/export",
+    tag = "query",
+    params(ExportParameters),
+    responses(
+        (
+            status = 200,
+            description = "The rows. A line of NDJSON is a `Point` with `app_id`. The header `Hourmark-Range` has the range as JSON, \
+                           `Hourmark-Cut` the `Cut` if there is one, and `Hourmark-As-Of` the `as_of` of a local answer",
+            content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
+        ),
+        (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, no answer in time, too many exports at once, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn export(
+    State((query, places)): State<(Query, Arc<Semaphore>)>,
+    caller: Caller,
+    version: Version,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let export = Export::parse(&query, &caller, read_parameters(&uri)?)?;
+        if version == Version::HTTP_10 {
+            let why = "HTTP/1.0 cannot tell an export that broke off from a whole one: use 1.1 (nginx: proxy_http_version 1.1)";
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
+        }
+        let busy = |_| refusal(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
+        let place = places.try_acquire_owned().map_err(busy)?;
+        export.begin(&query, place).await.map_err(|error| refusal(&error))
+    };
+    exchange.finish(response.await)
+}
+
+impl Export {
+    fn parse(query: &Query, caller: &Caller, given: ExportParameters) -> Result<Export, Problem> {
+        let (from, to, last, tz) =
+            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
+        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let step = given.step.as_deref().filter(|step| *step != "total");
+        let (q, below, apdex, slo) =
+            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
+        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        // Readers of Parquet refuse two columns of one name.
+        let mut seen = BTreeSet::new();
+        measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
+        Ok(Export {
+            format: Format::parse(given.format.as_deref())?,
+            range: range.or_last(Duration::from_hours(24)).or_until_now(),
+            step: step.map(|step| Step::parse(step, query.conditions().window())).transpose()?,
+            measures,
+            consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
+            apps: apps(caller, given.app_id, given.prefix, given.contains)?,
+        })
+    }
+
+    /// The response, of whose body nothing is read yet.
+    async fn begin(self, query: &Query, place: OwnedSemaphorePermit) -> Result<Response, Error> {
+        let as_of = self.reach(query).await?;
+        let Plan { periods, times, cut } = query.in_windows(|window| self.plan(query, window)).await?;
+        let file = File::new(self.format, periods.clone(), self.measures, &query.settings().sketch)?;
+        let scan = Scan { apps: self.apps, periods, keep: Keep::Apps };
+        // One at a time: a second page would lie half read, and run into its deadline, while a slow client takes the first.
+        let pages = query.pages_at_once(scan, &self.consistency, 1).await?;
+        let tasks = query.tasks().clone();
+        let parts = stream::try_unfold((pages, Some(file), place), move |(mut pages, file, place)| {
+            let tasks = tasks.clone();
+            async move {
+                let Some(mut file) = file else { return Ok(None) };
+                let page = pages.try_next().await?;
+                let write = move || match page {
+                    Some((page, _)) => file.add(&page.apps).map(|bytes| (bytes, Some(file))),
+                    None => file.finish().map(|bytes| (bytes, None)),
+                };
+                let (bytes, file) = tasks.in_turn(write).await?;
+                Ok::<_, Error>(Some((Bytes::from(bytes), (pages, file, place))))
+            }
+        });
+        let parts = parts.inspect_err(|error| tracing::warn!(%error, "query: an export broke off"));
+        let is_local = matches!(self.consistency, Consistency::Local(_));
+        let headers = [
+            ("content-type", Some(self.format.media_type().to_owned())),
+            ("content-disposition", Some(format!("attachment; filename=\"hourmark.{}\"", self.format.name()))),
+            ("cache-control", Some("no-store".to_owned())),
+            ("hourmark-range", Some(json(&times))),
+            ("hourmark-cut", cut.as_ref().map(json)),
+            ("hourmark-as-of", is_local.then(|| json(&as_of))),
+        ];
+        let mut response = Response::new(Body::from_stream(parts));
+        for (name, value) in headers.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+            response.headers_mut().insert(name, value.try_into().expect("names, times and numbers are ASCII"));
+        }
+        Ok(response)
+    }
+
+    /// Asks each partition that will be read for next to nothing, so that one that cannot answer is a refusal.
+    async fn reach(&self, query: &Query) -> Result<Vec<AsOf>, Error> {
+        let apps = match self.apps.iter().any(|apps| apps.is_prefix) {
+            true => vec![AppFilter { text: char::MAX.to_string(), is_prefix: true, part: String::new() }],
+            false => self.apps.clone(),
+        };
+        let periods = Periods(vec![Quarter(0)..Quarter::of(Hour(1))]);
+        Ok(query.gather(Scan { apps, periods, keep: Keep::Totals }, &self.consistency).await?.1)
+    }
+
+    /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
+    async fn plan(&self, query: &Query, window: Window) -> Result<Plan, Error> {
+        let whole = self.range.period(window);
+        let (periods, cut) = match self.step {
+            Some(step) => self.range.steps(step, window)?,
+            None if whole.is_empty() => (Periods(Vec::new()), self.range.cut(window)),
+            None => (Periods(vec![whole.clone()]), self.range.cut(window)),
+        };
+        let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
+        let mut firsts: Vec<_> =
+            borders.filter(|border| border.place() != 0).map(|border| Quarter::of(border.hour())).collect();
+        firsts.dedup();
+        for firsts in firsts.chunks(PERIODS_MAX) {
+            let periods = Periods(firsts.iter().map(|first| *first..Quarter(first.0 + 1)).collect());
+            query.gather(Scan { apps: self.apps.clone(), periods, keep: Keep::Totals }, &self.consistency).await?;
+        }
+        Ok(Plan { periods, times: Times::from(&whole), cut })
+    }
+}
+
+fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("strings and numbers always serialize")
+}

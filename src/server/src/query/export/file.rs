@@ -1,0 +1,140 @@
+//! Writes the rows of an export part by part, in any of its formats. Pure.
+
+use super::columnar::Parquet;
+use super::row::{Cell, Row};
+use crate::http::Problem;
+use hourmark_model::domain::{Quarter, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::format::{AppRollups, Periods};
+use hourmark_query::error::Error;
+use hourmark_query::request::measures::Measures;
+use hourmark_query::request::time_range::Times;
+use hourmark_query::response::csv::text_cell;
+use hourmark_query::response::overview::Point;
+use serde::Serialize;
+
+/// The format of an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    Csv,
+    Ndjson,
+    Parquet,
+}
+
+impl Format {
+    /// Reads the parameter `format`.
+    pub fn parse(text: Option<&str>) -> Result<Format, Problem> {
+        let Some(text) = text else { return Ok(Format::Csv) };
+        let named = [Format::Csv, Format::Ndjson, Format::Parquet].into_iter().find(|format| format.name() == text);
+        named.ok_or_else(|| Problem::bad_parameter("format", format!("{text:?} is not csv, ndjson or parquet")))
+    }
+
+    /// Its name in the parameter, and at the end of files' names.
+    pub fn name(self) -> &'static str {
+        match self {
+            Format::Csv => "csv",
+            Format::Ndjson => "ndjson",
+            Format::Parquet => "parquet",
+        }
+    }
+
+    /// Its `Content-Type`.
+    pub fn media_type(self) -> &'static str {
+        match self {
+            Format::Csv => "text/csv; charset=utf-8",
+            Format::Ndjson => "application/x-ndjson",
+            Format::Parquet => "application/vnd.apache.parquet",
+        }
+    }
+}
+
+/// An export that is being written.
+pub struct File {
+    periods: Periods,
+    measures: Measures,
+    writer: Writer,
+}
+
+/// Each has what is written, but not taken yet.
+enum Writer {
+    Csv(Vec<u8>),
+    Ndjson(Vec<u8>),
+    Parquet(Box<Parquet>),
+}
+
+#[derive(Serialize)]
+struct Line<'a> {
+    app_id: &'a str,
+    #[serde(flatten)]
+    point: Point,
+}
+
+impl File {
+    /// A file without rows.
+    pub fn new(format: Format, periods: Periods, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
+        // All rows have the same columns, and a file has them even if it gets no row.
+        let mut any = Rollup::default();
+        any.record(ResponseTime(1), false, sketch);
+        let any = Row { app: "", period: Quarter(0)..Quarter(1), measured: measures.of(&any) };
+        let writer = match format {
+            Format::Csv => Writer::Csv((any.names().join(",") + "\r\n").into_bytes()),
+            Format::Ndjson => Writer::Ndjson(Vec::new()),
+            Format::Parquet => Writer::Parquet(Box::new(Parquet::new(&any).map_err(failed)?)),
+        };
+        Ok(File { periods, measures, writer })
+    }
+
+    /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
+    pub fn add(&mut self, apps: &[AppRollups]) -> Result<Vec<u8>, Error> {
+        for app in apps {
+            for (place, rollup) in &app.rollups {
+                let period = self.periods.0.get(*place).ok_or_else(|| failed("a period that was not asked for"))?;
+                let row = Row { app: app.app.as_str(), period: period.clone(), measured: self.measures.of(rollup) };
+                match &mut self.writer {
+                    Writer::Csv(bytes) => write_csv(bytes, &row).map_err(failed)?,
+                    Writer::Ndjson(bytes) => write_line(bytes, row).map_err(failed)?,
+                    Writer::Parquet(parquet) => parquet.add(&row).map_err(failed)?,
+                }
+            }
+        }
+        Ok(match &mut self.writer {
+            Writer::Csv(bytes) | Writer::Ndjson(bytes) => std::mem::take(bytes),
+            Writer::Parquet(parquet) => parquet.end_page().map_err(failed)?,
+        })
+    }
+
+    /// The last bytes of the file.
+    pub fn finish(self) -> Result<Vec<u8>, Error> {
+        match self.writer {
+            Writer::Csv(bytes) | Writer::Ndjson(bytes) => Ok(bytes),
+            Writer::Parquet(parquet) => parquet.finish().map_err(failed),
+        }
+    }
+}
+
+fn write_line(bytes: &mut Vec<u8>, Row { app, period, measured }: Row<'_>) -> serde_json::Result<()> {
+    serde_json::to_writer(&mut *bytes, &Line { app_id: app, point: Point { times: Times::from(&period), measured } })?;
+    bytes.push(b'\n');
+    Ok(())
+}
+
+/// Numbers are written as JSON has them, so both have the same digits.
+fn write_csv(bytes: &mut Vec<u8>, row: &Row<'_>) -> serde_json::Result<()> {
+    for cell in row.cells() {
+        match cell {
+            Cell::Text(text) => bytes.extend(text_cell(text).as_bytes()),
+            // With `T` and `Z`, spreadsheets take a time for text.
+            Cell::Time(time) => bytes.extend(time.to_string().replace('T', " ").trim_end_matches('Z').as_bytes()),
+            Cell::Count(count) => serde_json::to_writer(&mut *bytes, &count)?,
+            Cell::Ms(ms) => serde_json::to_writer(&mut *bytes, &ms)?,
+            Cell::Share(share) => serde_json::to_writer(&mut *bytes, &share)?,
+        }
+        bytes.push(b',');
+    }
+    bytes.pop();
+    bytes.extend(b"\r\n");
+    Ok(())
+}
+
+fn failed(why: impl std::fmt::Display) -> Error {
+    Error::Failed(format!("writing an export: {why}"))
+}

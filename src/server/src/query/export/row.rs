@@ -1,0 +1,52 @@
+//! A row of an export, and its columns in the formats that have some.
+
+use hourmark_model::domain::Quarter;
+use hourmark_query::request::measures::Measured;
+use hourmark_query::response::milliseconds::Milliseconds;
+use std::ops::Range;
+
+/// The numbers of an app in a period.
+pub struct Row<'a> {
+    pub app: &'a str,
+    pub period: Range<Quarter>,
+    pub measured: Measured,
+}
+
+/// A value of a row.
+#[derive(Debug, Clone, Copy)]
+pub enum Cell<'a> {
+    Text(&'a str),
+    Time(Quarter),
+    Count(u64),
+    Ms(Milliseconds),
+    Share(f64),
+}
+
+impl<'a> Row<'a> {
+    /// The names of its cells. They are those of the other answers as CSV.
+    pub fn names(&self) -> Vec<String> {
+        let Measured { numbers, below, apdex, slo } = &self.measured;
+        let always = ["app_id", "from", "to", "count", "late", "average_ms", "min_ms", "max_ms", "median_ms", "sum_ms"];
+        let mut names = always.map(str::to_owned).to_vec();
+        names.extend(numbers.quantiles.iter().map(|quantile| format!("q{}", quantile.q)));
+        names.extend(below.iter().flat_map(|_| ["below_count", "below_share"].map(str::to_owned)));
+        names.extend(apdex.iter().map(|_| "apdex_value".to_owned()));
+        names.extend(slo.iter().map(|_| "slo_spent".to_owned()));
+        names
+    }
+
+    /// Its values.
+    pub fn cells(&self) -> Vec<Cell<'a>> {
+        let Measured { numbers, below, apdex, slo } = &self.measured;
+        let mut cells = vec![Cell::Text(self.app), Cell::Time(self.period.start), Cell::Time(self.period.end)];
+        cells.extend([numbers.count, numbers.late].map(Cell::Count));
+        cells.extend(
+            [numbers.average_ms, numbers.min_ms, numbers.max_ms, numbers.median_ms, numbers.sum_ms].map(Cell::Ms),
+        );
+        cells.extend(numbers.quantiles.iter().map(|quantile| Cell::Ms(quantile.value_ms)));
+        cells.extend(below.iter().flat_map(|below| [Cell::Count(below.count), Cell::Share(below.share)]));
+        cells.extend(apdex.iter().map(|apdex| Cell::Share(apdex.value)));
+        cells.extend(slo.iter().map(|slo| Cell::Share(slo.spent)));
+        cells
+    }
+}

@@ -1,0 +1,354 @@
+//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/series` and `/v1/export`.
+//!
+//! Every answer but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
+//! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
+//! all the time: its tag covers everything else, and is therefore weak.
+
+mod export;
+mod prometheus;
+mod respond;
+mod series;
+mod shortcut;
+#[cfg(test)]
+mod tests;
+mod top;
+
+use crate::access::Caller;
+use crate::http::{Endpoints, Problem, description, read_parameters};
+use axum::Router;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use axum::routing::get;
+use hourmark_model::domain::{AppId, Window};
+use hourmark_model::format::{AppSelection, HourSelection, Token};
+use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::execute::Query;
+use hourmark_query::request;
+use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
+use hourmark_query::request::{AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
+use hourmark_query::response::csv::Shape;
+use hourmark_query::response::hours_writer::HoursWriter;
+use hourmark_query::response::{AppAnswer, AppsAnswer, HourAnswer, HoursAnswer, SummaryAnswer};
+use respond::NotFound;
+use respond::{Exchange, answer_hour, refusal, refusal_of_app};
+use serde::Deserialize;
+use shortcut::HourShortcut;
+use std::sync::Arc;
+use utoipa::OpenApi;
+use utoipa::openapi::RefOr;
+use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
+use utoipa::openapi::schema::{ObjectBuilder, Type};
+
+/// The routes of this module.
+pub fn endpoints(query: Query) -> Endpoints {
+    let routes = Router::new()
+        .route("/v1/apps", get(apps))
+        .route("/v1/apps/{app_id}/hours", get(hours))
+        .route("/v1/apps/{app_id}/hours/{hour}", get(hour))
+        .route("/v1/apps/{app_id}/summary", get(summary))
+        .route("/v1/hours", get(hours))
+        .route("/v1/hours/{hour}", get(hour))
+        .route("/v1/summary", get(summary))
+        .route("/v1/top", get(top::top))
+        .route("/v1/series", get(series::series))
+        .with_state(query.clone())
+        .merge(export::routes(query.clone()))
+        .merge(prometheus::routes(query.clone()));
+    let shortcut = Arc::new(HourShortcut(query));
+    let mut openapi = Api::openapi();
+    describe_apps_by_parameter(&mut openapi);
+    describe_headers(&mut openapi);
+    openapi.merge(export::Api::openapi());
+    Endpoints { routes, openapi, shortcut: Some(shortcut) }
+}
+
+/// Describes the routes that take the app as a parameter. They are for app ids that cannot be in a path: most clients resolve the
+/// segments `.` and `..`, even if they are encoded.
+fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
+    let all = std::mem::take(&mut openapi.paths.paths);
+    let by_parameter = all.iter().filter_map(|(path, item)| {
+        let path = path.strip_prefix("/v1/apps/{app_id}")?;
+        let mut item = item.clone();
+        let operation = item.get.as_mut()?;
+        operation.operation_id = operation.operation_id.as_ref().map(|id| format!("{id}_by_parameter"));
+        let app_id = operation.parameters.iter_mut().flatten().find_map(|parameter| match parameter {
+            RefOr::T(parameter) if parameter.name == "app_id" => Some(parameter),
+            _ => None,
+        })?;
+        app_id.parameter_in = ParameterIn::Query;
+        app_id.description = Some("The app, percent-encoded; any id, also `.` and `..`".to_owned());
+        Some((format!("/v1{path}"), item))
+    });
+    let by_parameter: Vec<_> = by_parameter.collect();
+    openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
+}
+
+/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Answer | str`.
+fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
+    let if_none_match = ParameterBuilder::new()
+        .name("If-None-Match")
+        .parameter_in(ParameterIn::Header)
+        .description(Some("`ETag`s that the client has the answers of: `304` if one of them is still right"))
+        .schema(Some(ObjectBuilder::new().schema_type(Type::String)))
+        .build();
+    let tag = description::header(Type::String, "Equal as long as the answer is; weak where `as_of` is told");
+    let cache = description::header(Type::String, "`no-cache`: keep it, and ask with `If-None-Match`");
+    for operation in description::operations(openapi) {
+        operation.parameters.get_or_insert_default().push(RefOr::T(if_none_match.clone()));
+        for answer in description::answers(operation, &["200", "304"]) {
+            answer.headers.insert("ETag".to_owned(), tag.clone());
+            answer.headers.insert("Cache-Control".to_owned(), cache.clone());
+        }
+        for answer in description::answers(operation, &["200"]) {
+            answer.description += ". With `Accept: text/csv` as CSV, with `next` and `as_of` in the headers `Hourmark-Next` and \
+                                   `Hourmark-As-Of`";
+        }
+    }
+}
+
+/// The parameters in the path of most routes. `/v1/hours` and `/v1/summary` have none.
+#[derive(Debug, Default, Deserialize)]
+struct AppPath {
+    app_id: Option<String>,
+}
+
+/// The parameters in the path of the routes for one hour. `/v1/hours/{hour}` has no app.
+#[derive(Debug, Deserialize)]
+struct HourPath {
+    app_id: Option<String>,
+    hour: String,
+}
+
+/// The app, which either the path or the query string must name, if the caller's key is for it.
+fn app(caller: &Caller, path: Option<String>, parameter: Option<String>) -> Result<AppId, Problem> {
+    match (path, parameter) {
+        (Some(app), None) | (None, Some(app)) => {
+            let app = request::parse_app(&app)?;
+            caller.0.check_app(app.as_str())?;
+            Ok(app)
+        }
+        (None, None) => Err(Problem::bad_parameter("app_id", "is missing")),
+        (Some(_), Some(_)) => Err(Problem::bad_parameter("app_id", "stands in the path already")),
+    }
+}
+
+fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
+    match path {
+        Ok(Path(path)) => Ok(path.app_id),
+        Err(PathRejection::MissingPathParams(_)) => Ok(None),
+        Err(_) => Err(Problem::unreadable_path("app_id")),
+    }
+}
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(apps, hours, hour, summary, top::top, series::series),
+    components(schemas(HourAnswer, HoursAnswer, SummaryAnswer, AppsAnswer, request::ConsistencyName)),
+    tags((name = "query", description = "Rollups of apps and hours"))
+)]
+struct Api;
+
+type PathOf<T> = Result<Path<T>, PathRejection>;
+
+/// The rollup of one app and hour.
+#[utoipa::path(
+    get,
+    path = "/v1/apps/{app_id}/hours/{hour}",
+    tag = "query",
+    params(
+        ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
+        ("hour" = String, Path, description = "The hour, UTC", example = "2026-11-22T20"),
+        HourParameters
+    ),
+    responses(
+        (status = 200, description = "The rollup", body = HourAnswer),
+        (status = 304, description = "The rollup is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn hour(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<HourPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let parse = || {
+        let Path(path) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
+        let parameters: HourParameters = read_parameters(&uri)?;
+        let (app, hour) = (app(&caller, path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
+        request::parse_quantiles(parameters.q.as_deref())?;
+        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
+        Ok((app, hour, parameters.q, consistency))
+    };
+    match parse() {
+        Ok((app, hour, quantiles, consistency)) => {
+            answer_hour(&query, &headers, app, hour, quantiles, &consistency).await
+        }
+        Err(problem) => Exchange::begin(&query, &headers).finish(Err(problem)),
+    }
+}
+
+/// The rollups of an app's hours in a range, oldest first, page by page.
+///
+/// Hours without events are left out.
+#[utoipa::path(
+    get,
+    path = "/v1/apps/{app_id}/hours",
+    tag = "query",
+    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), RangeParameters),
+    responses(
+        (status = 200, description = "A page of rollups", body = HoursAnswer),
+        (status = 304, description = "The page is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app`", body = NotFound, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn hours(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<AppPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let parameters: RangeParameters = read_parameters(&uri)?;
+        let app = app(&caller, app_path(path)?, parameters.app_id)?;
+        let (from, to, last, tz) = (
+            parameters.from.as_deref(),
+            parameters.to.as_deref(),
+            parameters.last.as_deref(),
+            parameters.tz.as_deref(),
+        );
+        let asked = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let mut range = asked.hours();
+        if let Some(cursor) = &parameters.cursor {
+            range.start = range.start.max(request::parse_hour_cursor(cursor)?);
+        }
+        // Who loads a table into a spreadsheet does not see the header that says there is more.
+        let usual = if exchange.wants_csv() { request::HOURS_MAX } else { request::HOURS_DEFAULT };
+        let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
+        let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
+        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
+        let writer = HoursWriter::new(&app, quantiles, asked.cut(Window::Hour), &query.settings().sketch);
+        let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
+        match query.hours(selection, &consistency, writer).await {
+            Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
+            Err(error) => Ok(refusal_of_app(error, &app, None)),
+        }
+    };
+    exchange.finish(response.await)
+}
+
+/// One rollup of all of an app's events in a range of hours.
+#[utoipa::path(
+    get,
+    path = "/v1/apps/{app_id}/summary",
+    tag = "query",
+    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), SummaryParameters),
+    responses(
+        (status = 200, description = "The rollup of the range", body = SummaryAnswer),
+        (status = 304, description = "The rollup is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn summary(
+    State(query): State<Query>,
+    caller: Caller,
+    path: PathOf<AppPath>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let given: SummaryParameters = read_parameters(&uri)?;
+        let app = app(&caller, app_path(path)?, given.app_id)?;
+        let (from, to, last, tz) =
+            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
+        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let (before, range) = range.with_earlier(given.compare.as_deref())?;
+        let (q, below, apdex, slo) =
+            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
+        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let ask = async |window| {
+            let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;
+            if summary.hours == 0 {
+                return Ok(Err(refusal_of_app(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
+            }
+            let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
+            if let Some(period) = compared.clone() {
+                let (earlier, ..) = query.summary(&app, period, &consistency).await?;
+                change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup));
+            }
+            let Times { from, to } = Times::from(&range.period(window));
+            let (app_id, hours, measured) = (app.to_string(), summary.hours, measures.of(&summary.rollup));
+            let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
+            Ok(Ok((SummaryAnswer { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
+        };
+        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {
+            Ok(found) => found,
+            Err(no_events) => return Ok(no_events),
+        };
+        exchange.respond(SerializedAnswer::of(&answer), Shape::Summary, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
+
+/// The apps that have events, by name, page by page.
+#[utoipa::path(
+    get,
+    path = "/v1/apps",
+    tag = "query",
+    params(AppsParameters),
+    responses(
+        (status = 200, description = "A page of apps", body = AppsAnswer),
+        (status = 304, description = "The page is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
+    )
+)]
+async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let parameters: AppsParameters = read_parameters(&uri)?;
+        let apps_max = request::parse_limit(parameters.limit.as_deref(), request::APPS_DEFAULT, request::APPS_MAX)?;
+        let after = parameters.cursor.as_deref().map(request::parse_app_cursor).transpose()?;
+        let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
+        let prefix = request::parse_prefix(parameters.prefix)?;
+        let selection = AppSelection { prefix, after, apps_max };
+        let found = match caller.0.scope() {
+            Some(scope) => query.apps_within(scope, &selection, &consistency).await,
+            None => query.apps(&selection, &consistency).await,
+        };
+        let (page, as_of) = found.map_err(|error| refusal(&error))?;
+        let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
+        let answer = AppsAnswer { apps: page.apps.iter().map(AppAnswer::from).collect(), next, as_of: None };
+        let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
+        exchange.respond(SerializedAnswer::of(&answer), Shape::Apps, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
+
+/// Reads `consistency` and `after`. Refuses a token of another cluster.
+fn consistency(query: &Query, consistency: Option<&str>, after: Option<&str>) -> Result<Consistency, InvalidParameter> {
+    let parsed = Consistency::parse(consistency, after)?;
+    let token: Option<Token> = after.and_then(|text| text.parse().ok());
+    match token.and_then(|token| query.foreign_partition(&token)) {
+        Some(partition) => Err(InvalidParameter::new(
+            "after",
+            format!("partition {partition} is not in this cluster: a token of another one"),
+        )),
+        None => Ok(parsed),
+    }
+}

@@ -1,0 +1,134 @@
+//! Prometheus' query API below `/api/v1`, which Grafana, promtool and evaluators of alerts speak.
+//!
+//! Prometheus describes these routes, and their refusals are its own and no [`Problem`]s, so `/openapi.json` leaves them out.
+
+mod form;
+mod lists;
+mod run;
+#[cfg(test)]
+mod tests;
+
+use super::respond::{Exchange, refusal};
+use crate::access::Caller;
+use crate::http::Problem;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, MethodRouter, on};
+use axum::{Json, Router};
+use form::Form;
+use hourmark_auth::Scope;
+use hourmark_query::error::Error;
+use hourmark_query::execute::Query;
+use hourmark_query::limits::RangeLimit;
+use hourmark_query::promql::{DISTRIBUTION, METRICS};
+use hourmark_query::request::Consistency;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Requests that are worked on at a time; further ones wait. Each may hold some 200 MB.
+const REQUESTS_MAX: usize = 4;
+
+/// A request is given up after this long.
+const TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The version of Prometheus whose API this is. Clients choose by it what they send.
+const API_VERSION: &str = "2.42.0";
+
+#[derive(Clone)]
+struct Api {
+    query: Query,
+    limit: Arc<RangeLimit>,
+}
+
+/// A request that has its turn.
+struct Asked {
+    query: Query,
+    form: Form,
+    scope: Option<Scope>,
+    consistency: Consistency,
+    deadline: Instant,
+}
+
+/// The routes.
+pub fn routes(query: Query) -> Router {
+    let about = json!({"version": API_VERSION, "revision": concat!("hourmark-", env!("CARGO_PKG_VERSION"))});
+    Router::new()
+        .route("/api/v1/query", route(run::instant))
+        .route("/api/v1/query_range", route(run::range))
+        .route("/api/v1/labels", route(lists::labels))
+        .route("/api/v1/label/{name}/values", on(methods(), label_values))
+        .route("/api/v1/series", route(lists::series))
+        .route("/api/v1/metadata", route(|asked| async move { metadata(&asked.form) }))
+        .route("/api/v1/status/buildinfo", always(about))
+        .route("/api/v1/query_exemplars", always(json!([])))
+        .route("/api/v1/rules", always(json!({"groups": []})))
+        .route("/api/v1/alerts", always(json!({"alerts": []})))
+        .with_state(Api { query, limit: Arc::new(RangeLimit::new(REQUESTS_MAX)) })
+}
+
+fn methods() -> MethodFilter {
+    MethodFilter::GET.or(MethodFilter::POST)
+}
+
+fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(answer: fn(Asked) -> F) -> MethodRouter<Api> {
+    on(methods(), move |State(api): State<Api>, request: Request| api.serve(request, answer))
+}
+
+fn always(data: Value) -> MethodRouter<Api> {
+    on(methods(), move || std::future::ready(Json(json!({"status": "success", "data": data}))))
+}
+
+async fn label_values(State(api): State<Api>, name: Result<Path<String>, PathRejection>, request: Request) -> Response {
+    let name = name.map(|Path(name)| name).unwrap_or_default();
+    api.serve(request, move |asked| lists::values(asked, name)).await
+}
+
+fn metadata(form: &Form) -> Result<String, Error> {
+    let distribution = (DISTRIBUTION, "gaugehistogram", "All response times of the window, for histogram_quantile.");
+    let all = METRICS.iter().map(|metric| (metric.name, metric.type_name(), metric.help)).chain([distribution]);
+    let wanted = all.filter(|(name, ..)| form.get("metric").is_none_or(|wanted| wanted == *name));
+    let described =
+        wanted.map(|(name, kind, help)| (name.to_owned(), json!([{"type": kind, "help": help, "unit": ""}])));
+    let data: serde_json::Map<_, _> = described.take(form.limit()?.unwrap_or(usize::MAX)).collect();
+    Ok(json!({"status": "success", "data": data}).to_string())
+}
+
+impl Api {
+    async fn serve<F: Future<Output = Result<String, Error>>>(
+        self,
+        request: Request,
+        answer: impl FnOnce(Asked) -> F,
+    ) -> Response {
+        let (query, no_headers) = (&self.query, HeaderMap::new());
+        let (exchange, deadline) = (Exchange::begin(query, &no_headers), Instant::now() + TIME_MAX);
+        let body = async {
+            let scope = Caller::of(request.extensions()).0.scope().cloned();
+            let form = Form::read(request).await?;
+            let consistency = super::consistency(query, form.get("consistency"), form.get("after"))?;
+            let _turn = self.limit.acquire(&consistency, deadline).await?;
+            let body = answer(Asked { query: query.clone(), form, scope, consistency, deadline }).await?;
+            query.unread_limit().count(body.into())
+        };
+        let response = match timeout_at(deadline, body).await.unwrap_or_else(|_| Err(too_long())) {
+            Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
+            Err(error) => failure(&refusal(&error)),
+        };
+        exchange.finish(Ok(response))
+    }
+}
+
+fn too_long() -> Error {
+    Error::TimedOut(TIME_MAX)
+}
+
+/// A refusal as Prometheus writes it.
+fn failure(problem: &Problem) -> Response {
+    let status = StatusCode::from_u16(problem.status).expect("it was made of a status");
+    let kind = if status == StatusCode::BAD_REQUEST { "bad_data" } else { &problem.code };
+    let body = Json(json!({"status": "error", "errorType": kind, "error": problem.detail}));
+    (status, problem.retry_after.map(|seconds| [(header::RETRY_AFTER, seconds)]), body).into_response()
+}

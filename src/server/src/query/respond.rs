@@ -1,0 +1,224 @@
+//! Turns what a question has found into a response, and counts it.
+
+use crate::http::{Problem, weight};
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_query::cache::responses::{HourKey, SerializedAnswer};
+use hourmark_query::error::{Error, InvalidParameter};
+use hourmark_query::execute::Query;
+use hourmark_query::promql::Refusal;
+use hourmark_query::request::time_range::{Cut, Times};
+use hourmark_query::request::{Consistency, parse_quantiles};
+use hourmark_query::response::csv::{Shape, Table};
+use hourmark_query::response::{AsOf, HourAnswer};
+use serde::Serialize;
+use std::time::Duration;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// The `Retry-After` of a `503`.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// A request that is being answered.
+pub struct Exchange<'a> {
+    query: &'a Query,
+    begin: Instant,
+    /// The tags in its `If-None-Match`: answers that the client has already.
+    if_none_match: Vec<&'a str>,
+    /// Whether its `Accept` prefers CSV to JSON.
+    wants_csv: bool,
+}
+
+impl<'a> Exchange<'a> {
+    /// Begins to measure a request.
+    pub fn begin(query: &'a Query, headers: &'a HeaderMap) -> Exchange<'a> {
+        query.metrics().requests.inc();
+        let tags = headers.get_all(header::IF_NONE_MATCH).into_iter().filter_map(|value| value.to_str().ok());
+        Exchange {
+            query,
+            begin: Instant::now(),
+            if_none_match: tags.flat_map(|tags| tags.split(',')).map(str::trim).collect(),
+            wants_csv: headers.contains_key(header::ACCEPT) && {
+                let csv = weight(headers, &header::ACCEPT, "text/csv");
+                let [json, any] = ["application/json", "*/*"].map(|name| weight(headers, &header::ACCEPT, name));
+                csv > json && csv >= any
+            },
+        }
+    }
+
+    /// Whether the answer will be CSV.
+    pub fn wants_csv(&self) -> bool {
+        self.wants_csv
+    }
+
+    /// `200` with the answer, or `304` if the client has it already. The tag does not cover `as_of`.
+    pub async fn respond(
+        &self,
+        answer: SerializedAnswer,
+        shape: Shape,
+        as_of: Option<&(impl Serialize + Sync)>,
+    ) -> Result<Response, Problem> {
+        if self.wants_csv {
+            return Box::pin(self.respond_csv(answer.body(), shape, as_of)).await;
+        }
+        self.tagged(answer, as_of.is_some(), "application/json", |answer| match as_of {
+            Some(as_of) => answer.body_with(as_of),
+            None => answer.body(),
+        })
+    }
+
+    /// A table has no place for `next` and `as_of`, so they are headers.
+    async fn respond_csv(
+        &self,
+        json: Bytes,
+        shape: Shape,
+        as_of: Option<&(impl Serialize + Sync)>,
+    ) -> Result<Response, Problem> {
+        let json = self.query.unread_limit().count(json).map_err(|error| refusal(&error))?;
+        let convert = move || {
+            let Table { text, next } = Table::of(&json, shape).expect("answers have their shape");
+            let hash = xxh3_128(text.as_bytes());
+            (SerializedAnswer::new(text.into(), hash), next)
+        };
+        let (answer, next) = self.query.tasks().in_turn(convert).await;
+        let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
+        let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
+        for (name, value) in [("vary", Some("accept".to_owned())), ("hourmark-next", next), ("hourmark-as-of", as_of)] {
+            if let Some(value) = value {
+                response.headers_mut().insert(name, value.try_into().expect("cursors and numbers are ASCII"));
+            }
+        }
+        Ok(response)
+    }
+
+    /// An answer with its `ETag`, and with a body unless the client has that tag.
+    fn tagged(
+        &self,
+        answer: SerializedAnswer,
+        is_weak: bool,
+        media_type: &'static str,
+        body: impl FnOnce(SerializedAnswer) -> Bytes,
+    ) -> Result<Response, Problem> {
+        let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == answer.tag();
+        let is_known = self.if_none_match.iter().any(is_same);
+        let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
+        let mut response = Response::new(match is_known {
+            true => Body::empty(),
+            false => self.query.unread_limit().count(body(answer)).map_err(|error| refusal(&error))?.into(),
+        });
+        let headers = response.headers_mut();
+        // Three here, and `Date`, which the server adds.
+        headers.reserve(4);
+        headers.insert(header::ETAG, HeaderValue::from_maybe_shared(tag).expect("hexadecimal digits in quotes"));
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+        if is_known {
+            self.query.metrics().not_modified.inc();
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+        } else {
+            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+        }
+        Ok(response)
+    }
+
+    /// Measures the answer and returns it.
+    pub fn finish(&self, answer: Result<Response, Problem>) -> Response {
+        self.query.metrics().answer_seconds.observe(self.begin.elapsed().as_secs_f64());
+        let response = answer.unwrap_or_else(Problem::into_response);
+        if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+            self.query.metrics().unavailable.inc();
+        }
+        response
+    }
+}
+
+/// Answers a question for one hour. `quantiles`: the parameter `q` as the client wrote it, which must be valid.
+pub async fn answer_hour(
+    query: &Query,
+    headers: &HeaderMap,
+    app: AppId,
+    hour: Hour,
+    quantiles: Option<String>,
+    consistency: &Consistency,
+) -> Response {
+    let exchange = Exchange::begin(query, headers);
+    let response = async {
+        let (row, as_of) = match query.hour(&app, hour, consistency).await {
+            Ok(found) => found,
+            Err(error) => return Ok(refusal_of_app(error, &app, None)),
+        };
+        let key = HourKey { app, hour, quantiles };
+        let answer = match query.answer_cache().get(&key, row.version) {
+            Some(answer) => answer,
+            None => {
+                let (sketch, rollup) = (&query.settings().sketch, &row.stored.rollup);
+                let quantiles = parse_quantiles(key.quantiles.as_deref())?;
+                let answer = HourAnswer::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
+                let answer = SerializedAnswer::of(&answer);
+                query.answer_cache().put(key, row.version, &answer);
+                answer
+            }
+        };
+        exchange.respond(answer, Shape::Hour, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
+
+/// The refusal of a question about one app. `cut`: if another range was read than was asked for.
+pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
+    let Error::NoEvents { is_known, as_of } = error else { return refusal(&error).into_response() };
+    let app = app.as_str();
+    let mut detail = match (&as_of, is_known) {
+        (None, false) => format!("no event of the app {app:?} has been taken"),
+        (None, true) => format!("the app {app:?} has no events there"),
+        (Some(_), _) => format!(
+            "this node's stored rollups have none of the app {app:?}{} yet; give the token of a write as `after` to \
+             wait for it, or ask with the default consistency",
+            if is_known { " there" } else { "" }
+        ),
+    };
+    if let Some(Cut { answered: Times { from, to }, window, .. }) = cut.filter(|_| is_known) {
+        detail += &match from == to {
+            true => format!("; it is read in windows of {window}, and none begins in this range: widen it"),
+            false => format!("; it is read in windows of {window}, from {from} to {to}"),
+        };
+    }
+    let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
+    Problem::with_more(StatusCode::NOT_FOUND, &NotFound { problem, as_of })
+}
+
+/// The refusal of any question.
+pub fn refusal(error: &Error) -> Problem {
+    match error {
+        Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
+        Error::InvalidParameter(invalid) => invalid.clone().into(),
+        Error::Promql(Refusal::BadData(why)) => Problem::new(StatusCode::BAD_REQUEST, "bad_data", why),
+        Error::Promql(Refusal::Execution(why)) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", why),
+        Error::TimedOut(_) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", error.to_string()),
+        Error::Unavailable(reason) => Problem::unavailable(reason.clone(), RETRY_AFTER),
+        other => {
+            tracing::error!(error = %other, "query: a replica failed to answer");
+            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "a replica failed to answer; its log says why")
+        }
+    }
+}
+
+impl From<InvalidParameter> for Problem {
+    fn from(invalid: InvalidParameter) -> Problem {
+        Problem::bad_parameter(invalid.name, invalid.reason)
+    }
+}
+
+/// The refusal of a question that finds no events.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, utoipa::ToSchema)]
+pub struct NotFound {
+    /// With the code `unknown_app` or `no_events`.
+    #[serde(flatten)]
+    pub problem: Problem,
+    /// How far this node's replica is; only with `consistency=local`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub as_of: Option<AsOf>,
+}

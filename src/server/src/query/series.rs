@@ -1,0 +1,130 @@
+//! `GET /v1/series`: an app, or several merged, step by step.
+
+use super::respond::{Exchange, refusal};
+use super::{app, consistency};
+use crate::access::Caller;
+use crate::http::{Problem, read_parameters};
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use hourmark_model::format::AppFilter;
+use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::execute::Query;
+use hourmark_query::request;
+use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::time_range::{RangeText, Step, TimeRange, Times};
+use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::response::csv::Shape;
+use hourmark_query::response::overview::{Point, SeriesAnswer};
+use hourmark_query::scan::accumulator::Keep;
+use hourmark_query::scan::{Scan, filters};
+use serde::Deserialize;
+use std::time::Duration;
+use utoipa::IntoParams;
+
+/// The parameters of a series.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct SeriesParameters {
+    /// The app. Without it, all that `prefix` and `contains` select are merged.
+    #[param(example = "checkout")]
+    pub app_id: Option<String>,
+    /// Only apps whose names begin with this.
+    pub prefix: Option<String>,
+    /// Only apps whose names have this in them; ASCII letters in either case.
+    pub contains: Option<String>,
+    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: a day before `to`.
+    #[param(example = "2026-11-22")]
+    pub from: Option<String>,
+    /// Windows that begin before this moment. Default: now.
+    #[param(example = "2026-11-23T00")]
+    pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// `hour` (default), `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps quarters. At most 2500 of them.
+    #[param(pattern = "^(15m|hour|day|week|month)$")]
+    pub step: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// Count the events that took less than so many ms.
+    #[param(example = "300")]
+    pub below: Option<String>,
+    /// Give the Apdex for a target of so many ms.
+    #[param(example = "300")]
+    pub apdex: Option<String>,
+    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    pub slo: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// The numbers of one app, or of several as one, for each hour, local day, week or month of a range.
+#[utoipa::path(
+    get,
+    path = "/v1/series",
+    tag = "query",
+    params(SeriesParameters),
+    responses(
+        (status = 200, description = "The steps that have events", body = SeriesAnswer),
+        (status = 304, description = "The answer is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let given: SeriesParameters = read_parameters(&uri)?;
+        let (from, to, last, tz) =
+            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
+        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let range = range.or_last(Duration::from_hours(24)).or_until_now();
+        let step = Step::parse(given.step.as_deref().unwrap_or("hour"), query.conditions().window())?;
+        let (q, below, apdex, slo) =
+            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
+        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        let ask = async |window| {
+            let (periods, cut) = range.steps(step, window)?;
+            let scan = Scan { apps: apps.clone(), periods: periods.clone(), keep: Keep::Totals };
+            Ok((query.gather(scan, &consistency).await?, periods, Times::from(&range.period(window)), cut))
+        };
+        let ((found, as_of), periods, times, cut) = query.in_windows(ask).await.map_err(|error| refusal(&error))?;
+        let write = move || {
+            let points = found.totals.iter().filter_map(|(place, rollup)| {
+                Some(Point { times: Times::from(periods.0.get(*place)?), measured: measures.of(rollup) })
+            });
+            SerializedAnswer::of(&SeriesAnswer { times, points: points.collect(), cut, as_of: None })
+        };
+        let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
+        exchange.respond(query.tasks().in_turn(write).await, Shape::Series, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
+
+/// The apps that `app_id`, or `prefix` and `contains`, select of those that the caller's key is for.
+pub fn apps(
+    caller: &Caller,
+    app_id: Option<String>,
+    prefix: Option<String>,
+    part: Option<String>,
+) -> Result<Vec<AppFilter>, Problem> {
+    match app_id {
+        Some(_) if prefix.is_some() || part.is_some() => {
+            Err(Problem::bad_parameter("app_id", "goes without `prefix` and `contains`"))
+        }
+        Some(_) => Ok(vec![AppFilter::named(&app(caller, None, app_id)?)]),
+        None => Ok(filters(caller.0.scope(), &request::parse_prefix(prefix)?, &request::parse_part(part)?)),
+    }
+}

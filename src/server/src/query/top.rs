@@ -1,0 +1,225 @@
+//! `GET /v1/top`: all apps of a range, ranked.
+
+use super::consistency;
+use super::respond::{Exchange, refusal};
+use crate::access::Caller;
+use crate::http::{Problem, read_parameters};
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use hourmark_model::domain::{Figure, Window};
+use hourmark_model::format::{AppFilter, AppRollups, Periods};
+use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::error::Error;
+use hourmark_query::execute::Query;
+use hourmark_query::request;
+use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
+use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::response::AsOf;
+use hourmark_query::response::csv::Shape;
+use hourmark_query::response::overview::{TopAnswer, TopApp};
+use hourmark_query::scan::accumulator::{Keep, Ranking};
+use hourmark_query::scan::{Scan, filters};
+use serde::Deserialize;
+use std::time::Duration;
+use utoipa::IntoParams;
+
+// The descriptions of the parameters name these numbers.
+const APPS_DEFAULT: usize = 10;
+const APPS_MAX: usize = 1000;
+/// Each curve is a question of its own to a leader.
+const CURVES_MAX: usize = 200;
+
+/// The parameters of a ranking.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct TopParameters {
+    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`. Default: an hour before `to`.
+    #[param(example = "2026-11-22")]
+    pub from: Option<String>,
+    /// Windows that begin before this moment. Default: now, or all with `from`.
+    #[param(example = "2026-11-23T00")]
+    pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// Only apps whose names begin with this.
+    pub prefix: Option<String>,
+    /// Only apps whose names have this in them; ASCII letters in either case.
+    pub contains: Option<String>,
+    /// `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99` (default), `below`, `apdex` or `name`. With
+    /// `compare` also the ratio of a figure to the earlier one: `p95_change`.
+    #[param(example = "p95")]
+    pub by: Option<String>,
+    /// `desc` or `asc`. Default: the worst first, and names from A.
+    #[param(pattern = "^(asc|desc)$")]
+    pub order: Option<String>,
+    /// How many apps; with `curve` at most 200. `/v1/export` has all.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
+    pub limit: Option<String>,
+    /// Leave out apps with fewer events in the range.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
+    pub count_min: Option<String>,
+    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    #[param(example = "0.5,0.99")]
+    pub q: Option<String>,
+    /// Count the events that took less than so many ms.
+    #[param(example = "300")]
+    pub below: Option<String>,
+    /// Give the Apdex for a target of so many ms.
+    #[param(example = "300")]
+    pub apdex: Option<String>,
+    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    pub slo: Option<String>,
+    /// Compare with the same range an `hour`, a `day` or a `week` before.
+    #[param(pattern = "^(hour|day|week)$")]
+    pub compare: Option<String>,
+    /// Give each app this figure for each of the 24 hours up to the end of the range.
+    #[param(example = "p95")]
+    pub curve: Option<String>,
+    /// `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    pub after: Option<String>,
+}
+
+/// A ranking that was asked for.
+struct Top {
+    apps: Vec<AppFilter>,
+    before: Option<TimeRange>,
+    range: TimeRange,
+    ranking: Ranking,
+    measures: Measures,
+    curve: Option<Figure>,
+    consistency: Consistency,
+}
+
+/// The apps that have events in a range, ranked by any figure, and all of them merged.
+#[utoipa::path(
+    get,
+    path = "/v1/top",
+    tag = "query",
+    params(TopParameters),
+    responses(
+        (status = 200, description = "The first apps", body = TopAnswer),
+        (status = 304, description = "The answer is still the one of If-None-Match"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let top = Top::parse(&query, &caller, read_parameters(&uri)?)?;
+        let (answer, as_of) =
+            query.in_windows(|window| top.answer(&query, window)).await.map_err(|error| refusal(&error))?;
+        let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
+        exchange.respond(SerializedAnswer::of(&answer), Shape::Top, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
+
+impl Top {
+    fn parse(query: &Query, caller: &Caller, given: TopParameters) -> Result<Top, Problem> {
+        let (from, to, last, tz) =
+            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
+        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let (before, range) = range.or_last(Duration::from_hours(1)).with_earlier(given.compare.as_deref())?;
+        let (q, below, apdex, slo) =
+            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
+        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let ranking = ranking(&given, &measures)?;
+        // What the apps are ordered by is to be seen.
+        if let Some(Figure::Quantile(quantile)) = ranking.figure
+            && given.by.as_deref().is_none_or(|by| by.starts_with('p'))
+            && !measures.quantiles.contains(&quantile)
+        {
+            measures.quantiles.push(quantile);
+        }
+        let curve = given.curve.as_deref().map(|name| measures.figure("curve", name)).transpose()?;
+        let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
+        let (prefix, part) = (request::parse_prefix(given.prefix)?, request::parse_part(given.contains)?);
+        Ok(Top {
+            apps: filters(caller.0.scope(), &prefix, &part),
+            before,
+            range,
+            ranking,
+            measures,
+            curve,
+            consistency,
+        })
+    }
+
+    async fn answer(&self, query: &Query, window: Window) -> Result<(TopAnswer, Vec<AsOf>), Error> {
+        let periods = Periods(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
+        let scan = Scan { apps: self.apps.clone(), periods, keep: Keep::Best(self.ranking.clone()) };
+        let (found, as_of) = query.gather(scan, &self.consistency).await?;
+        let (now, measures) = (self.ranking.period, &self.measures);
+        let change =
+            |before: Option<_>, current: Option<_>| Some(measures.compare(before.filter(|_| now > 0)?, current?));
+        let mut curves = self.curves(query, &found.apps).await?.into_iter();
+        let apps = found.apps.iter().filter_map(|app| {
+            let (curve, measured) = (curves.next(), measures.of(app.of(now)?));
+            Some(TopApp { app_id: app.app.to_string(), measured, change: change(app.of(0), app.of(now)), curve })
+        });
+        let day = self.range.last_day().span();
+        let answer = TopAnswer {
+            times: Times::from(&self.range.period(window)),
+            app_count: found.app_count,
+            apps: apps.collect(),
+            total: found.total(now).map(|total| measures.of(total)),
+            change: change(found.total(0), found.total(now)),
+            compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
+            curves: self.curve.map(|_| Times { from: day.start.to_string(), to: day.end.to_string() }),
+            cut: self.range.cut_with(self.before.as_ref(), window),
+            as_of: None,
+        };
+        Ok((answer, as_of))
+    }
+
+    /// A curve for each app, or none at all.
+    async fn curves(&self, query: &Query, apps: &[AppRollups]) -> Result<Vec<Vec<Option<f64>>>, Error> {
+        let Some(figure) = self.curve else { return Ok(Vec::new()) };
+        let periods = self.range.last_day();
+        let (hours, named) = (0..periods.0.len(), apps.iter().map(|app| AppFilter::named(&app.app)).collect());
+        let (found, _) = query.gather(Scan { apps: named, periods, keep: Keep::Apps }, &self.consistency).await?;
+        let curve = |app: &AppRollups| {
+            let day = found.apps.iter().find(|day| day.app == app.app);
+            hours.clone().map(|hour| Some(figure.of(day?.of(hour)?, &query.settings().sketch).value)).collect()
+        };
+        Ok(apps.iter().map(curve).collect())
+    }
+}
+
+fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Problem> {
+    let by = given.by.as_deref().unwrap_or("p99");
+    let changed = by.strip_suffix("_change");
+    if changed.is_some() && given.compare.is_none() {
+        return Err(Problem::bad_parameter("by", "a change needs `compare`: hour, day or week"));
+    }
+    let figure = (by != "name").then(|| measures.figure("by", changed.unwrap_or(by))).transpose()?;
+    let is_ascending = match given.order.as_deref() {
+        None => matches!(figure, None | Some(Figure::Below(_) | Figure::Apdex(_))),
+        Some(order @ ("asc" | "desc")) => order == "asc",
+        Some(other) => return Err(Problem::bad_parameter("order", format!("{other:?} is neither asc nor desc"))),
+    };
+    let count_min = given.count_min.as_deref().map_or(Some(1), |text| text.parse().ok());
+    let count_min = count_min.filter(|count| (1..=1_000_000_000).contains(count));
+    let apps_max = if given.curve.is_some() { CURVES_MAX } else { APPS_MAX };
+    Ok(Ranking {
+        period: usize::from(given.compare.is_some()),
+        figure,
+        is_change: changed.is_some(),
+        is_ascending,
+        count_min: count_min
+            .ok_or_else(|| Problem::bad_parameter("count_min", "is not a whole number from 1 to 1000000000"))?,
+        apps_max: request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, apps_max)?,
+    })
+}

@@ -1,0 +1,402 @@
+//! Windows of recent sequences, one for each owner. The tables of producers and of edges are both made of them. Pure.
+//!
+//! ```text
+//!   owner "checkout-7":   floor = 9,000          count = 4,096
+//!     … forgotten …        │ chunk 35          │ chunk 36          │ …
+//!     8,997 8,998 8,999    │ 9,000 9,001 …     │ 9,216 …           │      below the floor: forgotten
+//! ```
+//!
+//! Each table exists twice, as of `applied` and as of `consumed`. Both go through the same operations, one later than the other.
+//! So a chunk that the same entry changed last in both is equal in both, and shares its memory.
+//!
+//! All maps are ordered, so that replicas forget owners in the same order.
+
+use hourmark_model::format::codec::{Reader, put_varint};
+use hourmark_model::format::{Error, codec};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Version of both layouts: chunks, and heads of windows.
+const VERSION: u8 = 1;
+
+/// Whose sequences they are: a producer's name or an edge's number, as bytes.
+pub type Owner = Arc<[u8]>;
+
+/// What is remembered of one sequence.
+pub trait Slot: Clone + std::fmt::Debug + PartialEq + Send + Sync + 'static {
+    /// How many sequences a chunk covers: at most 256, because a place in it is one byte.
+    const CHUNK_SEQUENCES: u64;
+    /// Distinguishes the hashes of different tables.
+    const SALT: u8;
+    /// Appends the bytes of the slot.
+    fn encode(&self, bytes: &mut Vec<u8>);
+    /// Reads the bytes of a slot.
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Error>;
+}
+
+/// The remembered sequences of one owner in one aligned range.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Chunk<T> {
+    /// Offset of the entry that changed it last; zero after loading. Not stored.
+    touched: u64,
+    /// Place in the chunk, and what is remembered of that sequence; ascending by place.
+    slots: Vec<(u8, T)>,
+}
+
+/// The remembered sequences of one owner.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SequenceWindow<T> {
+    /// Sequences below it are forgotten.
+    floor: u64,
+    /// How many sequences are remembered.
+    count: u64,
+    /// The hour in which the owner was last seen.
+    seen_hour: u32,
+    /// By number: a chunk's first sequence, divided by [`Slot::CHUNK_SEQUENCES`].
+    chunks: BTreeMap<u64, Arc<Chunk<T>>>,
+}
+
+/// Names a row of a window: its head, or one of its chunks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Piece {
+    /// Whose window.
+    pub owner: Owner,
+    /// The chunk, or `None` for the window's head.
+    pub chunk: Option<u64>,
+}
+
+/// The windows of all owners.
+#[derive(Debug, Clone)]
+pub struct SequenceWindows<T> {
+    owners: BTreeMap<Owner, Arc<SequenceWindow<T>>>,
+    /// Owners by the hour in which they were last seen.
+    ages: BTreeSet<(u32, Owner)>,
+    /// How many sequences are remembered in all.
+    remembered: u64,
+    digest: u64,
+    /// Rows that changed since the last [`SequenceWindows::take_dirty`]; `None` in a copy that is not written out.
+    dirty: Option<BTreeSet<Piece>>,
+}
+
+impl<T: Slot> Chunk<T> {
+    /// Writes its row: a sealed layout (version 1, CRC32C) of the number of slots (varint), then for each its place (u8) and its
+    /// bytes.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = codec::begin(VERSION);
+        put_varint(&mut out, self.slots.len() as u128);
+        for (place, slot) in &self.slots {
+            out.push(*place);
+            slot.encode(&mut out);
+        }
+        codec::seal(out).into()
+    }
+
+    /// Reads the slots of a row.
+    pub fn decode(bytes: &[u8]) -> Result<Vec<(u8, T)>, Error> {
+        let mut reader = codec::open("window chunk", VERSION, bytes)?;
+        let count = reader.length()?;
+        if count > 256 {
+            return Err(reader.invalid("number of slots"));
+        }
+        let slots = (0..count).map(|_| Ok((reader.byte()?, T::decode(&mut reader)?))).collect::<Result<_, Error>>()?;
+        reader.end()?;
+        Ok(slots)
+    }
+}
+
+impl<T: Slot> SequenceWindow<T> {
+    /// Writes the row of its head: a sealed layout (version 1, CRC32C) of floor and hour (varints).
+    pub fn encode_head(&self) -> Vec<u8> {
+        let mut out = codec::begin(VERSION);
+        put_varint(&mut out, u128::from(self.floor));
+        put_varint(&mut out, u128::from(self.seen_hour));
+        codec::seal(out).into()
+    }
+
+    /// Reads floor and hour from the row of a head.
+    pub fn decode_head(bytes: &[u8]) -> Result<(u64, u32), Error> {
+        let mut reader = codec::open("window head", VERSION, bytes)?;
+        let (floor, hour) = (reader.varint()?, reader.varint()?);
+        let hour = u32::try_from(hour).map_err(|_| reader.invalid("hour"))?;
+        reader.end()?;
+        Ok((floor, hour))
+    }
+
+    /// A chunk by its number.
+    pub fn chunk(&self, number: u64) -> Option<&Arc<Chunk<T>>> {
+        self.chunks.get(&number)
+    }
+
+    /// Sequences below it are forgotten.
+    pub fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    /// How many sequences are remembered.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Its chunks by number, lowest first.
+    pub fn chunks(&self) -> impl Iterator<Item = (u64, &Arc<Chunk<T>>)> {
+        self.chunks.iter().map(|(number, chunk)| (*number, chunk))
+    }
+
+    /// What is remembered of a sequence.
+    pub fn get(&self, sequence: u64) -> Option<&T> {
+        let chunk = self.chunks.get(&(sequence / T::CHUNK_SEQUENCES))?;
+        let place = chunk.slots.binary_search_by_key(&place_of::<T>(sequence), |slot| slot.0).ok()?;
+        Some(&chunk.slots[place].1)
+    }
+
+    /// The lowest remembered sequence.
+    pub fn lowest(&self) -> Option<u64> {
+        let (number, chunk) = self.chunks.first_key_value()?;
+        chunk.slots.first().map(|(place, _)| sequence_of::<T>(*number, *place))
+    }
+}
+
+impl<T: Slot> SequenceWindows<T> {
+    /// An empty table that records changes for [`SequenceWindows::take_dirty`].
+    pub fn new() -> SequenceWindows<T> {
+        let dirty = Some(BTreeSet::new());
+        SequenceWindows { owners: BTreeMap::new(), ages: BTreeSet::new(), remembered: 0, digest: 0, dirty }
+    }
+
+    /// A copy that shares all chunks with this one, and does not record changes.
+    pub fn untracked(&self) -> SequenceWindows<T> {
+        SequenceWindows { dirty: None, ..self.clone() }
+    }
+
+    /// The window of an owner.
+    pub fn window(&self, owner: &[u8]) -> Option<&SequenceWindow<T>> {
+        self.owners.get(owner).map(|window| &**window)
+    }
+
+    /// All owners with their windows, in the order of the owners' bytes. Cheap to clone.
+    pub fn owners(&self) -> &BTreeMap<Owner, Arc<SequenceWindow<T>>> {
+        &self.owners
+    }
+
+    /// How many sequences are remembered in all.
+    pub fn remembered(&self) -> u64 {
+        self.remembered
+    }
+
+    /// XOR of the hashes of all heads and slots.
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// Adds a new owner (asserted), last seen in `hour`.
+    pub fn admit(&mut self, owner: &[u8], hour: u32) {
+        self.load_head(owner, 0, hour);
+        let owner = Owner::from(owner);
+        self.mark(&owner, None);
+    }
+
+    /// Adds a new owner (asserted) from the stored head of its window.
+    pub fn load_head(&mut self, owner: &[u8], floor: u64, seen_hour: u32) {
+        let owner = Owner::from(owner);
+        let window = SequenceWindow { floor, count: 0, seen_hour, chunks: BTreeMap::new() };
+        self.digest ^= head_hash(&owner, &window);
+        self.ages.insert((seen_hour, Arc::clone(&owner)));
+        let previous = self.owners.insert(owner, Arc::new(window));
+        assert!(previous.is_none(), "an owner is admitted once");
+    }
+
+    /// Adds a stored chunk; false if it contradicts the window's head or another chunk.
+    #[must_use]
+    pub fn load_chunk(&mut self, owner: &[u8], number: u64, slots: Vec<(u8, T)>) -> bool {
+        let Some(window) = self.owners.get_mut(owner) else { return false };
+        let is_ordered = slots.is_sorted_by(|a, b| a.0 < b.0);
+        let is_in_chunk = slots.iter().all(|(place, _)| u64::from(*place) < T::CHUNK_SEQUENCES);
+        let Some(first) = slots.first() else { return false };
+        if number > u64::MAX / T::CHUNK_SEQUENCES || !is_ordered || !is_in_chunk {
+            return false;
+        }
+        if sequence_of::<T>(number, first.0) < window.floor {
+            return false;
+        }
+        if window.chunks.contains_key(&number) {
+            return false;
+        }
+        for (place, slot) in &slots {
+            self.digest ^= slot_hash(owner, sequence_of::<T>(number, *place), slot);
+        }
+        self.remembered += slots.len() as u64;
+        let window = Arc::make_mut(window);
+        window.count += slots.len() as u64;
+        window.chunks.insert(number, Arc::new(Chunk { touched: 0, slots }));
+        true
+    }
+
+    /// Notes that an owner was seen in `hour`. The owner must exist (asserted).
+    pub fn see(&mut self, owner: &[u8], hour: u32) {
+        let (owner, window) = self.entry(owner);
+        if window.seen_hour >= hour {
+            return;
+        }
+        let old = window.seen_hour;
+        self.change_head(&owner, |window| window.seen_hour = hour);
+        self.ages.remove(&(old, Arc::clone(&owner)));
+        self.ages.insert((hour, owner));
+    }
+
+    /// Remembers a sequence that came with the entry at `offset`. It must be new and not below the floor (asserted).
+    pub fn insert(&mut self, owner: &[u8], sequence: u64, slot: T, offset: u64) {
+        let (owner, window) = self.entry(owner);
+        assert!(sequence >= window.floor, "sequence {sequence} is below the floor {}", window.floor);
+        self.digest ^= slot_hash(&owner, sequence, &slot);
+        self.remembered += 1;
+        let number = sequence / T::CHUNK_SEQUENCES;
+        let window = Arc::make_mut(self.owners.get_mut(&owner).expect("it was just there"));
+        window.count += 1;
+        let chunk = window.chunks.entry(number).or_insert_with(|| Arc::new(Chunk { touched: 0, slots: Vec::new() }));
+        let chunk = Arc::make_mut(chunk);
+        chunk.touched = offset;
+        // Producers that take their sequences from a clock have a chunk for each one. These should take little memory.
+        if chunk.slots.is_empty() {
+            chunk.slots.reserve_exact(1);
+        }
+        let place = place_of::<T>(sequence);
+        match chunk.slots.binary_search_by_key(&place, |slot| slot.0) {
+            Ok(_) => panic!("sequence {sequence} is remembered already"),
+            Err(at) => chunk.slots.insert(at, (place, slot)),
+        }
+        self.mark(&owner, Some(number));
+    }
+
+    /// Forgets an owner's sequences below `floor`, because of the entry at `offset`. Does nothing if the floor is as high
+    /// already.
+    pub fn raise_floor(&mut self, owner: &[u8], floor: u64, offset: u64) {
+        let (owner, window) = self.entry(owner);
+        if window.floor >= floor {
+            return;
+        }
+        self.change_head(&owner, |window| window.floor = floor);
+        while let Some((number, forgotten)) = self.forget_lowest(&owner, floor, offset) {
+            self.remembered -= forgotten.len() as u64;
+            for (place, slot) in &forgotten {
+                self.digest ^= slot_hash(&owner, sequence_of::<T>(number, *place), slot);
+            }
+            self.mark(&owner, Some(number));
+        }
+    }
+
+    /// Removes the sequences below `floor` from the lowest chunk. `None` if there are none.
+    fn forget_lowest(&mut self, owner: &Owner, floor: u64, offset: u64) -> Option<(u64, Vec<(u8, T)>)> {
+        let window = Arc::make_mut(self.owners.get_mut(owner).expect("the caller looked it up"));
+        let mut lowest = window.chunks.first_entry()?;
+        let number = *lowest.key();
+        let kept = lowest.get().slots.partition_point(|(place, _)| sequence_of::<T>(number, *place) < floor);
+        if kept == 0 {
+            return None;
+        }
+        window.count -= kept as u64;
+        let chunk = Arc::make_mut(lowest.get_mut());
+        chunk.touched = offset;
+        let forgotten = chunk.slots.drain(..kept).collect();
+        if chunk.slots.is_empty() {
+            lowest.remove();
+        }
+        Some((number, forgotten))
+    }
+
+    /// The owner that was silent for longest, with the hour in which it was last seen. Of several, the first by name.
+    pub fn oldest(&self) -> Option<(u32, Owner)> {
+        self.ages.first().cloned()
+    }
+
+    /// Forgets an owner and all its sequences. The owner must exist (asserted).
+    pub fn evict(&mut self, owner: &[u8]) {
+        let (owner, window) = self.owners.remove_entry(owner).expect("only owners that are there are evicted");
+        self.ages.remove(&(window.seen_hour, Arc::clone(&owner)));
+        self.remembered -= window.count;
+        self.digest ^= head_hash(&owner, &window);
+        self.mark(&owner, None);
+        for (number, chunk) in &window.chunks {
+            for (place, slot) in &chunk.slots {
+                self.digest ^= slot_hash(&owner, sequence_of::<T>(*number, *place), slot);
+            }
+            self.mark(&owner, Some(*number));
+        }
+    }
+
+    /// Takes the names of the rows that changed since the last call. Those that no longer exist here have to be removed.
+    pub fn take_dirty(&mut self) -> BTreeSet<Piece> {
+        self.dirty.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Gives back what [`SequenceWindows::take_dirty`] returned, because it could not be written.
+    pub fn return_dirty(&mut self, pieces: BTreeSet<Piece>) {
+        if let Some(dirty) = &mut self.dirty {
+            dirty.extend(pieces);
+        }
+    }
+
+    /// How many rows changed.
+    pub fn dirty(&self) -> usize {
+        self.dirty.as_ref().map_or(0, BTreeSet::len)
+    }
+
+    /// Makes a chunk share its memory with that of `later`, the same table as of a later entry, if no entry in between has
+    /// changed it.
+    pub fn share(&mut self, later: &SequenceWindows<T>, piece: &Piece) {
+        let Some(number) = piece.chunk else { return };
+        let theirs = later.owners.get(&piece.owner).and_then(|window| window.chunks.get(&number));
+        let (Some(ours), Some(theirs)) = (self.owners.get_mut(&piece.owner), theirs) else { return };
+        if let Some(chunk) = Arc::make_mut(ours).chunks.get_mut(&number)
+            && chunk.touched == theirs.touched
+        {
+            assert_eq!(chunk, theirs, "the same entries leave the same chunk");
+            *chunk = Arc::clone(theirs);
+        }
+    }
+
+    fn entry(&self, owner: &[u8]) -> (Owner, &SequenceWindow<T>) {
+        let (owner, window) = self.owners.get_key_value(owner).expect("the caller admitted the owner");
+        (Arc::clone(owner), window)
+    }
+
+    fn change_head(&mut self, owner: &Owner, change: impl FnOnce(&mut SequenceWindow<T>)) {
+        let window = Arc::make_mut(self.owners.get_mut(owner).expect("the caller looked it up"));
+        self.digest ^= head_hash(owner, window);
+        change(window);
+        self.digest ^= head_hash(owner, window);
+        self.mark(owner, None);
+    }
+
+    fn mark(&mut self, owner: &Owner, chunk: Option<u64>) {
+        if let Some(dirty) = &mut self.dirty {
+            dirty.insert(Piece { owner: Arc::clone(owner), chunk });
+        }
+    }
+}
+
+/// The place of a sequence in its chunk.
+fn place_of<T: Slot>(sequence: u64) -> u8 {
+    const { assert!(T::CHUNK_SEQUENCES > 0 && T::CHUNK_SEQUENCES <= 256, "a place is one byte") };
+    u8::try_from(sequence % T::CHUNK_SEQUENCES).expect("a chunk has at most 256 sequences")
+}
+
+fn sequence_of<T: Slot>(number: u64, place: u8) -> u64 {
+    number * T::CHUNK_SEQUENCES + u64::from(place)
+}
+
+fn head_hash<T: Slot>(owner: &[u8], window: &SequenceWindow<T>) -> u64 {
+    let mut bytes = vec![T::SALT, 0];
+    bytes.extend_from_slice(owner);
+    bytes.extend_from_slice(&window.floor.to_le_bytes());
+    bytes.extend_from_slice(&window.seen_hour.to_le_bytes());
+    xxh3_64(&bytes)
+}
+
+fn slot_hash<T: Slot>(owner: &[u8], sequence: u64, slot: &T) -> u64 {
+    let mut bytes = vec![T::SALT, 1];
+    bytes.extend_from_slice(owner);
+    bytes.extend_from_slice(&sequence.to_le_bytes());
+    slot.encode(&mut bytes);
+    xxh3_64(&bytes)
+}

@@ -1,0 +1,156 @@
+//! Carries out a command, as the first part of the checkpoint that passes it.
+//!
+//! No events stand before a command in a checkpoint's stretch. So the rollups at the checkpoint's base are exactly what came before the
+//! command, and its deltas what came after it. The selected rollups are read once, to count them and take them out of the digest; the state
+//! changes with the checkpoint's last step.
+
+use super::tombstones::Tombstone;
+use super::walk::Walk;
+use crate::error::Error;
+use crate::read::Reader;
+use crate::rows::keys;
+use crate::state::recent::Recent;
+use crate::state::recent_row::rollup_hash;
+use crate::state::{Inner, quarantine};
+use cluster_base::Offset;
+use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Selection};
+use hourmark_model::format::{Command, Quarantined};
+use std::sync::Arc;
+
+/// Rollups that one step reads.
+const STEP_ROLLUPS: usize = 1024;
+/// Looking an app up takes as long as reading so many.
+const APP_ROLLUPS: usize = 16;
+/// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
+const OUTCOMES_MAX: usize = 256;
+
+/// A command that is being carried out.
+pub struct Erasing {
+    offset: u64,
+    command: Arc<Command>,
+    /// False if it only counts.
+    erases: bool,
+    /// `None` once all is read.
+    walk: Option<Walk>,
+    last_app: Option<AppId>,
+    found: Erased,
+    /// Above the revisions of all that was found.
+    revision_floor: u64,
+    /// The change of the digest, to XOR with it.
+    digest: u64,
+    /// Quarantined entries that had selected events, without these.
+    quarantined: Vec<Quarantined>,
+    quarantined_events: u64,
+}
+
+impl Erasing {
+    /// Begins the command at `offset`, in a state whose last expiry was `expiry`.
+    pub fn new(offset: Offset, command: Arc<Command>, expiry: &Expiry) -> Erasing {
+        let erases = command.erases(expiry).is_some();
+        let walk = (erases || matches!(*command, Command::Count(_))).then(Walk::default);
+        let (last_app, found, revision_floor, digest, quarantined) = Default::default();
+        Erasing {
+            offset: offset.0,
+            command,
+            erases,
+            walk,
+            last_app,
+            found,
+            revision_floor,
+            digest,
+            quarantined,
+            quarantined_events: 0,
+        }
+    }
+
+    /// Reads some of the selected rollups. Returns whether there was anything left to do. Blocks.
+    pub fn step(&mut self, reader: &Reader) -> Result<bool, Error> {
+        let Some(walk) = &mut self.walk else { return Ok(false) };
+        let mut read = 0;
+        while read < STEP_ROLLUPS {
+            let next = walk.next(self.command.selection(), |prefix, after| {
+                Ok(reader.apps(prefix, after, 1)?.apps.pop().map(|found| found.app))
+            });
+            let Some((app, hours)) = next? else {
+                self.walk = None;
+                return self.read_quarantined(reader).map(|()| true);
+            };
+            let page = reader.range(&app, hours.clone(), STEP_ROLLUPS)?;
+            walk.reach(page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1)));
+            for (hour, stored) in &page.rows {
+                self.found += Erased { apps: 0, hours: 1, events: stored.rollup.count() };
+                self.digest ^= rollup_hash(&keys::rollup(&app, *hour), stored);
+                self.revision_floor = self.revision_floor.max(stored.revision + 1);
+            }
+            if !page.rows.is_empty() && self.last_app.as_ref() != Some(&app) {
+                self.found.apps += 1;
+                self.last_app = Some(app);
+            }
+            read += APP_ROLLUPS + page.rows.len();
+        }
+        Ok(true)
+    }
+
+    fn read_quarantined(&mut self, reader: &Reader) -> Result<(), Error> {
+        let mut from = Offset(0);
+        while let Some(entry) = reader.quarantined(from, 1)?.pop() {
+            from = Offset(entry.offset).next();
+            if let Some((rest, events)) = quarantine::without(&entry, self.command.selection()) {
+                self.digest ^= quarantine::hash(&entry) ^ quarantine::hash(&rest);
+                self.quarantined.push(rest);
+                self.quarantined_events += events;
+            }
+        }
+        Ok(())
+    }
+
+    /// The expiry that holds from this command on, if it brings one.
+    pub fn expiry(&self) -> Option<&Expiry> {
+        match self.command.selection() {
+            Selection::Expired(expiry) if self.erases => Some(expiry),
+            _ => None,
+        }
+    }
+
+    /// What hides the erased rollups, once all are read; `None` if nothing is erased.
+    pub fn tombstone(&self) -> Option<Tombstone> {
+        // An erasure that finds nothing leads to a scrub all the same: the log may have repeats of what was erased before.
+        (self.erases && (self.found.hours > 0 || !self.quarantined.is_empty() || self.expiry().is_none())).then(|| {
+            Tombstone {
+                offset: self.offset,
+                selection: self.command.selection().clone(),
+                revision_floor: self.revision_floor,
+            }
+        })
+    }
+
+    /// Takes what is erased out of memory.
+    pub fn remove_from(&self, recent: &mut Recent) {
+        if self.erases {
+            recent.erase(self.command.selection());
+            self.quarantined.iter().for_each(|entry| recent.quarantine(entry.clone()));
+        }
+    }
+
+    /// Changes the rest of the state, under the same lock of `recent`.
+    pub fn finish(self, inner: &mut Inner) {
+        let erasures = &mut inner.summary.erasures;
+        if erasures.outcomes.len() == OUTCOMES_MAX {
+            erasures.outcomes.pop_first();
+        }
+        erasures
+            .outcomes
+            .insert(self.offset, Erased { events: self.found.events + self.quarantined_events, ..self.found });
+        if let Some(expiry) = self.expiry() {
+            erasures.expiry = expiry.clone();
+        }
+        let Some(tombstone) = self.tombstone() else { return };
+        erasures.events += self.found.events;
+        erasures.revision_floor = erasures.revision_floor.max(self.revision_floor);
+        inner.summary.rollups -= self.found.hours;
+        inner.summary.rows_digest ^= self.digest;
+        inner.tombstones.0.push(Arc::new(tombstone));
+        inner.epoch += 1;
+        inner.quarantine_changes += self.quarantined.len();
+    }
+}

@@ -1,0 +1,70 @@
+//! Removes erased rollups from the row store, in the background, and then their tombstone.
+//!
+//! It changes nothing that a reader sees and keeps no state: each step is one batch, and after a crash it begins again.
+
+use super::remains;
+use super::tombstones::Tombstone;
+use super::walk::Walk;
+use crate::blocks::packing::Packing;
+use crate::error::Error;
+use crate::rows::{keys, prefix_end};
+use crate::state::PartitionState;
+use cluster_base::Offset;
+use hourmark_model::domain::Hour;
+use std::sync::Arc;
+
+/// Blocks that one step looks at.
+const STEP_BLOCKS: usize = 512;
+
+impl PartitionState {
+    /// Sweeps all that may be swept now.
+    pub(crate) async fn sweep(&self) -> Result<(), Error> {
+        while let Some((generation, tombstone)) = self.next_to_sweep() {
+            let mut left = Some(Walk::default());
+            while let Some(walk) = left {
+                let tombstone = Arc::clone(&tombstone);
+                let step = move |packing: &mut Packing<'_>| match packing.blocks.generation == generation {
+                    true => sweep_some(packing, &tombstone, walk),
+                    false => Err(Error::Replaced),
+                };
+                left = self.repack(step).await?;
+            }
+            self.shared.lock().tombstones.0.retain(|other| !Arc::ptr_eq(other, &tombstone));
+            tracing::info!(partition = self.shared.id.0, offset = tombstone.offset, "erased rollups are swept");
+        }
+        Ok(())
+    }
+
+    /// The oldest tombstone, unless what it hides is still needed: by a snapshot, or after a crash to count it again.
+    fn next_to_sweep(&self) -> Option<(keys::Generation, Arc<Tombstone>)> {
+        let inner = self.shared.lock();
+        let tombstone = inner.tombstones.0.first()?;
+        let is_durable = inner.durable.position.is_some_and(|durable| durable.offset >= Offset(tombstone.offset));
+        let is_read = inner.snapshots.iter().any(|overlay| overlay.strong_count() > 0);
+        (is_durable && !is_read).then(|| (inner.generation, Arc::clone(tombstone)))
+    }
+}
+
+/// One step. Returns where to go on, `None` at the end.
+fn sweep_some(packing: &mut Packing<'_>, tombstone: &Tombstone, mut walk: Walk) -> Result<Option<Walk>, Error> {
+    let blocks = packing.blocks;
+    for _ in 0..STEP_BLOCKS {
+        let next = walk.next(&tombstone.selection, |prefix, after| {
+            let from = after.map_or_else(|| keys::app_from(prefix), keys::app_end);
+            Ok(blocks.first_in(&from, &prefix_end(&keys::app_from(prefix)))?.map(|(app, _)| app))
+        });
+        let Some((app, hours)) = next? else {
+            packing.batch.remove(blocks.key(&keys::tombstone(tombstone.offset)));
+            remains::note(packing.batch);
+            return Ok(None);
+        };
+        match blocks.at(&app, hours.start)?.filter(|block| block.first() < hours.end) {
+            Some(block) => {
+                packing.remove(&app, &block, |hour, stored| tombstone.hides(&app, hour, stored))?;
+                walk.reach(Hour(block.last().0.saturating_add(1)));
+            }
+            None => walk.reach(hours.end),
+        }
+    }
+    Ok(Some(walk))
+}

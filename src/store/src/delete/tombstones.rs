@@ -1,0 +1,57 @@
+//! Tombstones hide erased rollups from the moment of the erasure until they are [swept](super::sweep) out of the row store. Pure.
+//!
+//! Rollups that begin after an erasure have higher revisions than all that it has removed. So a tombstone tells them apart, and no cache
+//! takes a new rollup for an old one. Tombstones are a replica's own matter: they are in no snapshot and no digest.
+//!
+//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard.
+
+use hourmark_model::domain::{AppId, Hour, Selection};
+use hourmark_model::format::{Error, StoredRollup, codec};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+const VERSION: u8 = 1;
+
+/// What one erasure has removed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tombstone {
+    /// The offset of its command.
+    pub offset: u64,
+    /// The hours.
+    pub selection: Selection,
+    /// Rollups with this revision or a higher one came later.
+    pub revision_floor: u64,
+}
+
+impl Tombstone {
+    /// Whether this rollup is erased.
+    pub fn hides(&self, app: &AppId, hour: Hour, stored: &StoredRollup) -> bool {
+        stored.revision < self.revision_floor && self.selection.contains(app.as_str(), hour)
+    }
+
+    /// The value of its row.
+    pub fn encode(&self) -> Vec<u8> {
+        codec::seal_value(VERSION, self).into()
+    }
+
+    /// Reads it.
+    pub fn decode(bytes: &[u8]) -> Result<Tombstone, Error> {
+        codec::open("tombstone", VERSION, bytes)?.last_value()
+    }
+}
+
+/// The tombstones of a partition, oldest first. There are none most of the time.
+#[derive(Debug, Clone, Default)]
+pub struct Tombstones(pub Vec<Arc<Tombstone>>);
+
+impl Tombstones {
+    /// Whether this rollup is erased.
+    pub fn hide(&self, app: &AppId, hour: Hour, stored: &StoredRollup) -> bool {
+        self.0.iter().any(|tombstone| tombstone.hides(app, hour, stored))
+    }
+
+    /// Whether the rollup of this hour may be erased.
+    pub fn cover(&self, app: &AppId, hour: Hour) -> bool {
+        self.0.iter().any(|tombstone| tombstone.selection.contains(app.as_str(), hour))
+    }
+}

@@ -1,0 +1,75 @@
+//! The errors of this module.
+
+use std::fmt::Display;
+use std::io;
+
+/// Why a read or a write of stored rollups failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A stored row is not what was written. The node stops. After its next start the partition's rows are rebuilt from the log
+    /// or from peers.
+    #[error("stored rows of partition {partition} are damaged: {what}")]
+    Damaged {
+        /// Whose rows.
+        partition: cluster_base::PartitionId,
+        /// Which row, and what is wrong with it.
+        what: String,
+    },
+    /// A newer build wrote the partition's state. The node does not start, and leaves the rows as they are.
+    #[error(
+        "the stored rollups of partition {partition} are of a newer build, which has to be started instead: {source}"
+    )]
+    Newer {
+        /// Whose state.
+        partition: cluster_base::PartitionId,
+        /// Which layout, and its version.
+        source: hourmark_model::format::Error,
+    },
+    /// The log has an entry that other builds may understand. The node stops, because it would differ from them if it went on.
+    #[error("this build cannot read the entry, and is too old for its cluster; start a newer one: {0}")]
+    UnknownEntry(hourmark_model::format::Error),
+    /// An invariant does not hold. The node stops.
+    #[error("partition {partition} contradicts itself: {what}")]
+    Broken {
+        /// Which partition.
+        partition: cluster_base::PartitionId,
+        /// What does not hold.
+        what: String,
+    },
+    /// A snapshot cannot be read, contradicts itself, or is not at the announced position.
+    #[error("the snapshot is not usable: {0}")]
+    Snapshot(String),
+    /// A snapshot was installed while the state was being read. Read again.
+    #[error("the state was replaced by a snapshot meanwhile")]
+    Replaced,
+    /// The replica was removed or opened again during the read, so rows may have been missing.
+    #[error("the replica was closed meanwhile")]
+    Closed,
+    /// Too many rollups changed while all were read. It may succeed later.
+    #[error("too many rollups are changing")]
+    Busy,
+    /// The row store failed.
+    #[error(transparent)]
+    Rows(#[from] io::Error),
+}
+
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Rows(error) => error,
+            Error::Damaged { .. } | Error::Snapshot(_) => io::Error::new(io::ErrorKind::InvalidData, error),
+            Error::Newer { .. }
+            | Error::UnknownEntry(_)
+            | Error::Broken { .. }
+            | Error::Replaced
+            | Error::Closed
+            | Error::Busy => io::Error::other(error),
+        }
+    }
+}
+
+/// The error for a row that is not what was written.
+pub fn damaged(partition: cluster_base::PartitionId, suffix: &[u8], source: impl Display) -> Error {
+    let row: String = suffix.iter().map(|byte| format!("{byte:02x}")).collect();
+    Error::Damaged { partition, what: format!("row {row}: {source}") }
+}

@@ -1,0 +1,446 @@
+//! Writes changes from memory to the row store: one batch for each partition, then one flush for all.
+//!
+//! The changes are captured under the locks, which copies pointers only, and stay readable in memory until they are durable.
+//! Entries are applied meanwhile. What they change is written the next time.
+
+use super::error::Error;
+use super::rows::{RowBatch, flush_since};
+use super::state::{Condition, Inner, PartitionState, Shared};
+use crate::blocks::packing::Packing;
+use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
+use crate::dedup::{EdgeSlot, ProducerSlot};
+use crate::delete::tombstones::Tombstones;
+use crate::rows::keys;
+use crate::rows::keys::{Generation, RowKind};
+use crate::snapshot::overlay::Overlay;
+use crate::state::load::encode_current;
+use crate::state::quarantine;
+use crate::state::recent::{Amount, AppRows, Changes, Recent};
+use crate::state::summary::StateSummary;
+use cluster_base::environment::lock;
+use cluster_base::history::{self, Observation};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{Instant, timeout_at};
+
+/// Changed rows that a node keeps in memory before it writes them out, and also written rows that it keeps because they are
+/// likely to change again. Enough for one hour of 100,000 apps.
+const ROWS_MAX: usize = 122_880;
+/// What they take with sketches of 300 bins.
+const ROW_BYTES_MAX: usize = 96 << 20;
+
+/// Partitions divide [`Policy::rows_max`] among them. With more than this many, each still gets this share.
+const SHARES_MAX: usize = 3;
+
+/// A batch is made in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a write-out of
+/// unsorted history can be as large as the store. Tests have small stores.
+const PART_BYTES: usize = if cfg!(test) { 256 } else { 4 << 20 };
+
+/// How long a write-out waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
+const LOCK_WAIT: Duration = Duration::from_millis(500);
+
+/// When a partition is written out.
+#[derive(Debug, Clone)]
+pub struct Policy {
+    /// This long after `consumed` moved. Rows of running hours change at each checkpoint, every two seconds or so. Writing them
+    /// once a minute costs a thirtieth of writing them each time.
+    pub interval: Duration,
+    /// As soon as the partition's share of this many rows has changed. With fewer, a running hour of 100,000 apps would be
+    /// written at each checkpoint. With more, a write-out would take long: a third of them takes sled almost two seconds. As many
+    /// written rows stay in memory.
+    pub rows_max: usize,
+    /// As soon as its changed rows take its share of this many bytes. As many again may be on their way to the disk.
+    pub row_bytes_max: usize,
+    /// As soon as this many bytes of the log wait to be purged.
+    pub log_bytes_max: u64,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Policy {
+            interval: Duration::from_secs(60),
+            rows_max: ROWS_MAX,
+            row_bytes_max: ROW_BYTES_MAX,
+            log_bytes_max: 256 << 20,
+        }
+    }
+}
+
+/// What a partition has not written out yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Backlog {
+    /// When `consumed` first moved after the last write-out; `None` if it has not.
+    pub since: Option<Instant>,
+    /// Rows that have changed.
+    pub dirty_rows: usize,
+    /// About how many bytes they take in memory.
+    pub dirty_bytes: usize,
+    /// Bytes of the log between what is durable and `consumed`.
+    pub log_bytes: u64,
+}
+
+impl Policy {
+    /// The default for another amount of memory.
+    pub fn within(row_bytes_max: usize) -> Policy {
+        Policy { rows_max: row_bytes_max / (ROW_BYTES_MAX / ROWS_MAX), row_bytes_max, ..Policy::default() }
+    }
+
+    /// How much of one partition may change before it is written out, if the node has this many.
+    pub(crate) fn share(&self, partitions: usize) -> Amount {
+        let rows = (self.rows_max / partitions.clamp(1, SHARES_MAX)).max(1);
+        Amount { rows, bytes: self.row_bytes_max / partitions.max(1) }
+    }
+
+    /// Whether a write-out of a partition is due, if the node has this many.
+    pub fn is_due(&self, backlog: &Backlog, partitions: usize, now: Instant) -> bool {
+        let Some(since) = backlog.since else { return false };
+        now.saturating_duration_since(since) >= self.interval
+            || Amount { rows: backlog.dirty_rows, bytes: backlog.dirty_bytes }.reaches(self.share(partitions))
+            || backlog.log_bytes >= self.log_bytes_max
+    }
+}
+
+/// The write-out of one partition. If it is dropped before it is durable, all it has captured counts as changed again.
+struct WriteOut {
+    shared: Arc<Shared>,
+    captured: Option<Captured>,
+    _exclusive: OwnedMutexGuard<()>,
+}
+
+impl WriteOut {
+    fn write(&self) -> Result<usize, Error> {
+        let Some(captured) = &self.captured else { return Ok(0) };
+        self.shared.write(captured).inspect_err(|error| self.shared.report(captured.generation, error))
+    }
+
+    fn written(mut self) {
+        if let Some(captured) = self.captured.take() {
+            self.shared.written(captured);
+        }
+    }
+}
+
+impl Drop for WriteOut {
+    fn drop(&mut self) {
+        if let Some(captured) = self.captured.take() {
+            let mut recent = self.shared.lock_recent();
+            self.shared.lock().not_written(captured, &mut recent);
+        }
+    }
+}
+
+/// A partition's changes, all as of one `consumed`.
+struct Captured {
+    generation: Generation,
+    summary: StateSummary,
+    taken: Changes,
+    /// Those that are not durable yet.
+    tombstones: Tombstones,
+    producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
+    edges: Vec<(Piece, PieceValue<EdgeSlot>)>,
+    overlays: Vec<Arc<Mutex<Overlay>>>,
+    consumed_bytes: u64,
+    behind_since: Option<Instant>,
+}
+
+/// The new value of a row of a window.
+enum PieceValue<T> {
+    Gone,
+    Head(Vec<u8>),
+    Chunk(Arc<Chunk<T>>),
+}
+
+/// A partition with the lock for writing its rows.
+pub(crate) type Exclusive = (PartitionState, OwnedMutexGuard<()>);
+
+/// Locks the rows of these partitions for writing.
+///
+/// `states`: in ascending order of partition, so that two calls cannot wait for each other for ever.
+pub(crate) async fn lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
+    let mut exclusive = Vec::with_capacity(states.len());
+    for state in states {
+        let guard = Arc::clone(&state.shared.writing).lock_owned().await;
+        exclusive.push((state, guard));
+    }
+    exclusive
+}
+
+/// Locks the rows of those partitions whose lock is free soon. A partition that is installing a snapshot must not stop the others.
+pub(crate) async fn try_lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive> {
+    let (mut exclusive, deadline) = (Vec::new(), Instant::now() + LOCK_WAIT);
+    for state in states {
+        if let Ok(guard) = timeout_at(deadline, Arc::clone(&state.shared.writing).lock_owned()).await {
+            exclusive.push((state, guard));
+        }
+    }
+    exclusive
+}
+
+/// Writes out the partitions that have changed; durable on return. Returns the number of rows.
+pub(crate) async fn write_out(states: Vec<Exclusive>) -> Result<usize, Error> {
+    let Some((first, _)) = states.first() else { return Ok(0) };
+    let (tasks, rows) = (first.shared.environment.tasks.clone(), Arc::clone(&first.shared.rows));
+    // Not with the low priority of background work: its thread could be interrupted while it holds the locks.
+    let outs = tasks.blocking(move || states.into_iter().filter_map(capture).collect::<Vec<_>>()).await;
+    if outs.is_empty() {
+        return Ok(0);
+    }
+    let (outs, outcome) = tasks
+        .background(move || {
+            let losses = rows.losses();
+            let written: Result<usize, Error> = outs.iter().map(WriteOut::write).sum();
+            let outcome =
+                written.and_then(|written| flush_since(&*rows, losses).map(|()| written).map_err(Error::from));
+            (outs, outcome)
+        })
+        .await;
+    if outcome.is_ok() {
+        tasks.blocking(move || outs.into_iter().for_each(WriteOut::written)).await;
+    }
+    outcome
+}
+
+/// Captures the changes of a partition; `None` if there are none.
+fn capture((state, exclusive): Exclusive) -> Option<WriteOut> {
+    let shared = Arc::clone(&state.shared);
+    let captured = {
+        let _long_hold = shared.begin_long_hold();
+        let mut recent = shared.lock_recent();
+        let captured = shared.lock().capture()?;
+        // The lock of `recent` is enough to keep `consumed` where it is. Events can be applied while the rows are taken.
+        let taken = recent.take();
+        shared.lock().recent_dirty = recent.dirty();
+        Captured { taken, ..captured }
+    };
+    Some(WriteOut { shared, captured: Some(captured), _exclusive: exclusive })
+}
+
+impl PartitionState {
+    /// What has not been written out yet.
+    pub fn backlog(&self) -> Backlog {
+        let inner = self.shared.lock();
+        Backlog {
+            since: inner.behind_since,
+            dirty_rows: inner.dirty_rows(),
+            dirty_bytes: inner.recent_dirty.bytes,
+            log_bytes: inner.consumed_bytes - inner.durable_bytes,
+        }
+    }
+
+    /// Writes out this partition alone; see [`super::Store::write_out`].
+    pub async fn write_out(&self) -> Result<(), Error> {
+        write_out(lock_rows(vec![self.clone()]).await).await.map(|_| ())
+    }
+}
+
+impl Inner {
+    /// Captures all changes but those of rollups. `None` if `consumed` has not moved, or if the state must not be written.
+    fn capture(&mut self) -> Option<Captured> {
+        self.behind_since.filter(|_| self.condition == Condition::Sound && !self.is_changing)?;
+        self.epoch += 1;
+        let producers = take_pieces(&mut self.identities_at_consumed.producers, &self.identities_at_applied.producers);
+        let edges = take_pieces(&mut self.identities_at_consumed.edges, &self.identities_at_applied.edges);
+        self.snapshots.retain(|overlay| overlay.strong_count() > 0);
+        let (mut tombstones, durable) = (self.tombstones.clone(), self.durable.position.map(|at| at.offset.0));
+        tombstones.0.retain(|tombstone| Some(tombstone.offset) > durable);
+        Some(Captured {
+            generation: self.generation,
+            summary: self.summary.clone(),
+            taken: Changes::default(),
+            tombstones,
+            producers,
+            edges,
+            overlays: self.snapshots.iter().filter_map(std::sync::Weak::upgrade).collect(),
+            consumed_bytes: self.consumed_bytes,
+            behind_since: self.behind_since.take(),
+        })
+    }
+
+    /// Marks all that was captured as changed again, because it may not be in the rows.
+    fn not_written(&mut self, captured: Captured, recent: &mut Recent) {
+        recent.not_written();
+        self.has_failed_write = true;
+        self.recent_dirty = recent.dirty();
+        self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
+        self.identities_at_consumed.edges.return_dirty(pieces(captured.edges));
+        self.behind_since = captured.behind_since;
+    }
+}
+
+impl Shared {
+    /// Keeps the old values of changed rollups for a snapshot that is being sent. Blocks.
+    fn keep_old(&self, captured: &Captured, overlay: &Mutex<Overlay>) -> Result<(), Error> {
+        for (app, rows) in &captured.taken.apps {
+            let needed: Vec<_> =
+                rows.iter().map(|(hour, _)| *hour).filter(|hour| lock(overlay).needs(app, *hour)).collect();
+            let mut found = self.blocks(captured.generation).find(app, &needed)?.into_iter().peekable();
+            for hour in needed {
+                lock(overlay).keep(app, hour, found.next_if(|(found, _)| *found == hour).map(|(_, old)| old));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes one partition's batch. Returns the number of rows, with each rollup counted as one. Blocks.
+    fn write(&self, captured: &Captured) -> Result<usize, Error> {
+        self.settle()?;
+        for overlay in &captured.overlays {
+            self.keep_old(captured, overlay)?;
+        }
+        let (mut apps, mut others) = (captured.taken.apps.iter(), Some(self.other_rows(captured)?));
+        let rows = others.as_ref().map_or(0, RowBatch::len) + captured.taken.rows();
+        let next_part = || {
+            let (mut part, rest) = (RowBatch::default(), others.take()?);
+            while part.bytes() < PART_BYTES || rest.is_indivisible() {
+                let Some(app) = apps.next() else {
+                    if rest.is_indivisible() {
+                        part.make_indivisible();
+                    }
+                    part.extend(rest);
+                    return Some(Ok(part));
+                };
+                if let Err(error) = self.pack(captured, app, &mut part) {
+                    return Some(Err(error));
+                }
+            }
+            others = Some(rest);
+            Some(Ok(part))
+        };
+        self.rows.apply_parts(&mut std::iter::from_fn(next_part))?;
+        Ok(rows)
+    }
+
+    /// Adds the blocks that an app's changed rollups make to a batch. Blocks.
+    fn pack(&self, captured: &Captured, (app, rows): &AppRows, batch: &mut RowBatch) -> Result<(), Error> {
+        let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
+        let (blocks, running) = (self.blocks(captured.generation), Some(captured.summary.running_hour()));
+        Packing { blocks, running, batch }.put(app, &changed)
+    }
+
+    /// The changes of all rows but rollups. Blocks.
+    fn other_rows(&self, captured: &Captured) -> Result<RowBatch, Error> {
+        let (mut batch, generation) = (RowBatch::default(), captured.generation);
+        if !captured.taken.quarantined.is_empty() {
+            // An entry has many rows, and readers must find all of them or none.
+            batch.make_indivisible();
+        }
+        for entry in &captured.taken.quarantined {
+            // An erasure may have left it fewer pieces.
+            let [from, to] = [entry.offset, entry.offset + 1].map(|at| self.key(generation, &keys::quarantined(at, 0)));
+            self.rows.scan(&from, &to, usize::MAX)?.into_iter().for_each(|(key, _)| batch.remove(key));
+            quarantine::rows(entry)
+                .into_iter()
+                .for_each(|(suffix, value)| batch.put(self.key(generation, &suffix), value));
+        }
+        for tombstone in &captured.tombstones.0 {
+            batch.put(self.key(generation, &keys::tombstone(tombstone.offset)), tombstone.encode());
+        }
+        self.put_pieces(&mut batch, generation, &captured.producers, [RowKind::ProducerHead, RowKind::ProducerChunk]);
+        self.put_pieces(&mut batch, generation, &captured.edges, [RowKind::EdgeHead, RowKind::EdgeChunk]);
+        batch.put(self.key(generation, &keys::state()), captured.summary.encode());
+        batch.put(keys::current(self.id), encode_current(generation));
+        Ok(batch)
+    }
+
+    fn put_pieces<T: Slot>(
+        &self,
+        batch: &mut RowBatch,
+        generation: Generation,
+        pieces: &[(Piece, PieceValue<T>)],
+        [head, chunk]: [RowKind; 2],
+    ) {
+        for (piece, value) in pieces {
+            let suffix = match piece.chunk {
+                None => keys::head(head, &piece.owner),
+                Some(number) => keys::chunk(chunk, &piece.owner, number),
+            };
+            let key = self.key(generation, &suffix);
+            match value {
+                PieceValue::Gone => batch.remove(key),
+                PieceValue::Head(bytes) => batch.put(key, bytes.clone()),
+                PieceValue::Chunk(chunk) => batch.put(key, chunk.encode()),
+            }
+        }
+    }
+
+    /// Notes that what was captured is durable.
+    fn written(&self, captured: Captured) {
+        {
+            let inner = self.lock();
+            let (old, new) = (inner.durable.position, captured.summary.consumed);
+            assert!(old <= new, "what is durable goes back from {old:?} to {new:?}");
+            assert_eq!(captured.generation, inner.generation, "no snapshot is installed during a write-out");
+        }
+        let _long_hold = self.begin_long_hold();
+        let mut recent = self.lock_recent();
+        let share = self.lock().share.as_ref().map(|share| share.amount);
+        recent.written(&captured.taken, share);
+        let mut inner = self.lock();
+        inner.recent_dirty = recent.dirty();
+        inner.durable = captured.summary.durable();
+        inner.durable_bytes = captured.consumed_bytes;
+        let position = inner.durable.position;
+        drop(inner);
+        drop(recent);
+        tracing::debug!(
+            partition = self.id.0,
+            offset = position.map(|position| position.offset.0),
+            rows = captured.taken.rows(),
+            "rollups written out"
+        );
+        history::record(Observation::StoreFlushed {
+            partition: self.id,
+            durable: position.map(|position| position.offset),
+        });
+        self.durable.send_if_modified(|durable| std::mem::replace(durable, position) != position);
+    }
+}
+
+/// Takes the changed rows of a table, with their present values.
+fn take_pieces<T: Slot>(base: &mut SequenceWindows<T>, current: &SequenceWindows<T>) -> Vec<(Piece, PieceValue<T>)> {
+    let dirty = base.take_dirty();
+    let mut pieces = Vec::with_capacity(dirty.len());
+    for piece in dirty {
+        base.share(current, &piece);
+        let window = base.window(&piece.owner);
+        let value = match (window, piece.chunk) {
+            (None, _) => PieceValue::Gone,
+            (Some(window), None) => PieceValue::Head(window.encode_head()),
+            (Some(window), Some(number)) => match window.chunk(number) {
+                Some(chunk) => PieceValue::Chunk(Arc::clone(chunk)),
+                None => PieceValue::Gone,
+            },
+        };
+        pieces.push((piece, value));
+    }
+    pieces
+}
+
+fn pieces<T>(values: Vec<(Piece, PieceValue<T>)>) -> BTreeSet<Piece> {
+    values.into_iter().map(|(piece, _)| piece).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_out_is_due_by_age_rows_or_log() {
+        let policy =
+            Policy { interval: Duration::from_secs(60), rows_max: 10, row_bytes_max: 9900, log_bytes_max: 1000 };
+        let now = Instant::now();
+        let behind = Backlog { since: Some(now), dirty_rows: 9, dirty_bytes: 99, log_bytes: 999 };
+        assert!(!policy.is_due(&behind, 1, now + Duration::from_secs(59)));
+        assert!(policy.is_due(&behind, 1, now + Duration::from_secs(60)));
+        assert!(policy.is_due(&Backlog { dirty_rows: 10, ..behind }, 1, now));
+        assert!(policy.is_due(&Backlog { log_bytes: 1000, ..behind }, 1, now));
+        assert!(policy.is_due(&Backlog { dirty_rows: 5, ..behind }, 2, now), "its share of them");
+        assert!(!policy.is_due(&Backlog { dirty_rows: 2, ..behind }, 99, now), "a third of them at least");
+        assert!(policy.is_due(&Backlog { dirty_rows: 3, ..behind }, 99, now));
+        assert!(policy.is_due(&Backlog { dirty_rows: 1, dirty_bytes: 100, ..behind }, 99, now), "all share the bytes");
+        let nothing = Backlog { since: None, dirty_rows: 10, dirty_bytes: 9900, log_bytes: 1000 };
+        assert!(!policy.is_due(&nothing, 1, now + Duration::from_secs(3600)), "nothing would become durable");
+    }
+}

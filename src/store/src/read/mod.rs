@@ -1,0 +1,374 @@
+//! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of an answer are as of one `consumed`.
+//!
+//! Memory is read under the lock of `recent`, the store without it. Rows of the store can be newer than what was read from memory
+//! only if a write-out, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
+//! reads the store under the lock too.
+//!
+//! Reads block: for microseconds if one row is read from the store, and for as long as a write-out applies a batch if one does,
+//! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
+
+pub mod scan;
+
+use super::error::{Error, damaged};
+use super::state::{Condition, Inner, PartitionState, Shared};
+use crate::rows::keys;
+use crate::rows::keys::{Generation, RowKind};
+use crate::state::quarantine;
+use crate::state::recent::Recent;
+use crate::state::recent_row::RecentRow;
+use cluster_base::Offset;
+use hourmark_model::domain::{AppId, Hour, Rollup};
+use hourmark_model::format::{
+    AppHours, Block, FilledHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, ControlFlow, Range};
+use std::sync::Arc;
+
+/// Attempts to read without keeping the lock.
+const ATTEMPTS_MAX: u32 = 3;
+
+const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
+
+/// Reads of one partition's stored rollups. Cheap to clone.
+#[derive(Clone)]
+pub struct Reader {
+    pub(crate) shared: Arc<Shared>,
+}
+
+impl PartitionState {
+    /// A reader of the stored rollups.
+    pub fn reader(&self) -> Reader {
+        Reader { shared: Arc::clone(&self.shared) }
+    }
+}
+
+impl Reader {
+    /// The rollup of an app and hour. Keeps it in memory, so that hours that are read often need no access to the store.
+    pub fn get(&self, app: &AppId, hour: Hour) -> Result<(StoredAt, Option<Arc<StoredRollup>>), Error> {
+        let (at, epoch, (row, is_in_memory)) = self.consistently_in_epoch(
+            |recent| recent.get(app, hour).cloned(),
+            |generation, recent| match recent {
+                Some(row) => Ok((Some(row), true)),
+                None => {
+                    let tombstones = self.shared.tombstones();
+                    let found = self.shared.blocks(generation).find(app, &[hour])?.pop();
+                    let found = found.filter(|(_, stored)| !tombstones.hide(app, hour, stored));
+                    Ok((found.map(|(_, stored)| RecentRow::new(&keys::rollup(app, hour), stored)), false))
+                }
+            },
+        )?;
+        let stored = row.as_ref().map(|row| Arc::clone(row.stored()));
+        if let Some(row) = row.filter(|_| !is_in_memory) {
+            let mut recent = self.shared.lock_recent();
+            // Only if no write-out may have changed the row in the store since.
+            if self.shared.lock().epoch == epoch {
+                recent.keep_read(app, hour, row);
+            }
+        }
+        Ok((at, stored))
+    }
+
+    /// An app's hours in a range, oldest first, at most `limit`.
+    pub fn range(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
+        let add = |rows: &mut Vec<_>, hour, row| rows.push((hour, row));
+        let Folded { at, content: rows, has_more, is_known } = self.fold(app, hours, limit, add)?;
+        Ok(StoredHours { at, rows, has_more, is_known })
+    }
+
+    /// An app's hours in a range, merged, the oldest `limit` at most.
+    pub fn summary(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredSummary, Error> {
+        let add = |(hours, rollup): &mut (Vec<Hour>, Rollup), hour, row: Arc<StoredRollup>| {
+            hours.push(hour);
+            rollup.merge_whole(&row.rollup, &self.shared.sketch);
+        };
+        let Folded { at, content: (hours, rollup), has_more, is_known } = self.fold(app, hours, limit, add)?;
+        Ok(StoredSummary { at, hours, rollup, has_more, is_known })
+    }
+
+    /// Calls `add` for an app's hours in a range, oldest first, at most `limit`.
+    fn fold<T: Default>(
+        &self,
+        app: &AppId,
+        hours: Range<Hour>,
+        limit: usize,
+        add: impl Fn(&mut T, Hour, Arc<StoredRollup>),
+    ) -> Result<Folded<T>, Error> {
+        let (at, (content, has_more, is_known)) = self.consistently(
+            |recent| {
+                let rows = recent.range(app, &hours).take(limit.saturating_add(1));
+                let rows: Vec<_> = rows.map(|(hour, row)| (hour, Arc::clone(row.stored()))).collect();
+                (rows, recent.knows(app))
+            },
+            |generation, (recent, is_recent)| {
+                let (mut content, mut rows) = (T::default(), 0);
+                let has_more = self.merged(generation, app, hours.clone(), recent, |hour, row| {
+                    if rows == limit {
+                        return ControlFlow::Break(());
+                    }
+                    rows += 1;
+                    add(&mut content, hour, row);
+                    ControlFlow::Continue(())
+                })?;
+                let is_known = is_recent || rows > 0 || self.first_stored(generation, app)?.is_some();
+                Ok((content, has_more, is_known))
+            },
+        )?;
+        Ok(Folded { at, content, has_more, is_known })
+    }
+
+    /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
+    pub fn apps(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<StoredApps, Error> {
+        let (from, first_name) = match after {
+            Some(after) if after >= prefix => (keys::app_end(after), Bound::Excluded(after)),
+            _ => (keys::app_from(prefix), Bound::Included(prefix)),
+        };
+        let to = crate::rows::prefix_end(&keys::app_from(prefix));
+        let wanted = limit.saturating_add(1);
+        let (at, mut apps) = self.consistently(
+            |recent| {
+                recent
+                    .apps(first_name)
+                    .take_while(|found| found.app.as_str().starts_with(prefix))
+                    .take(wanted)
+                    .collect()
+            },
+            |generation, recent| self.merged_apps(generation, &from, &to, wanted, recent),
+        )?;
+        let has_more = apps.len() > limit;
+        apps.truncate(limit);
+        Ok(StoredApps { at, apps, has_more })
+    }
+
+    /// Which hours of the app have a rollup, in a span that contains `hour` and takes one block to read.
+    pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<FilledHours, Error> {
+        let (_, near) = self.consistently(
+            |recent| recent.range(app, &ALL_HOURS).map(|(hour, _)| hour).collect(),
+            |generation, mut hours: Vec<Hour>| {
+                let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
+                let after = |block: &Block| Hour(block.last().0.saturating_add(1));
+                let start = blocks.before(app, Some(hour))?.as_ref().map_or(Hour(0), after);
+                let Some(block) = blocks.at(app, hour)? else {
+                    return Ok(FilledHours { span: start..ALL_HOURS.end, hours });
+                };
+                for (hour, encoded) in blocks.unpack(app, &block)?.hours_from(start) {
+                    let is_erased = tombstones.cover(app, hour)
+                        && tombstones.hide(app, hour, &blocks.checked(app, hour, encoded.decode())?);
+                    hours.extend((!is_erased).then_some(hour));
+                }
+                Ok(FilledHours { span: start..after(&block), hours })
+            },
+        )?;
+        Ok(near)
+    }
+
+    /// Quarantined entries from an offset on, oldest first, at most `limit`.
+    pub fn quarantined(&self, from: Offset, limit: usize) -> Result<Vec<Quarantined>, Error> {
+        let (_, entries) = self.consistently(
+            |recent| recent.quarantined(from.0).take(limit).cloned().collect::<Vec<_>>(),
+            |generation, recent| {
+                let mut entries: BTreeMap<u64, Quarantined> = BTreeMap::new();
+                let known = recent.iter().map(|entry| entry.offset).collect();
+                for entry in self.stored_quarantined(generation, from, limit, &known)?.into_iter().chain(recent) {
+                    entries.insert(entry.offset, entry);
+                }
+                Ok(entries.into_values().take(limit).collect())
+            },
+        )?;
+        Ok(entries)
+    }
+
+    /// Whether a read may block for milliseconds, because a checkpoint is being merged or a write-out is being captured.
+    pub fn may_wait(&self) -> bool {
+        self.shared.may_wait()
+    }
+
+    /// Reads memory (`memory`) and then the store (`rows`), so that both are as of one `consumed`.
+    pub(crate) fn consistently<M, T>(
+        &self,
+        memory: impl Fn(&Recent) -> M,
+        rows: impl Fn(Generation, M) -> Result<T, Error>,
+    ) -> Result<(StoredAt, T), Error> {
+        self.consistently_in_epoch(memory, rows).map(|(at, _, read)| (at, read))
+    }
+
+    /// Like [`Reader::consistently`]. Also returns the epoch of the read.
+    fn consistently_in_epoch<M, T>(
+        &self,
+        memory: impl Fn(&Recent) -> M,
+        rows: impl Fn(Generation, M) -> Result<T, Error>,
+    ) -> Result<(StoredAt, u64, T), Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (at, generation, epoch, recent) = {
+                let recent = self.shared.lock_recent();
+                let memory = memory(&recent);
+                let inner = self.shared.lock();
+                (at(&inner), inner.generation, inner.epoch, memory)
+            };
+            let read = rows(generation, recent);
+            if self.is_still(epoch)? {
+                return Ok((at, epoch, self.checked(generation, read)?));
+            }
+        }
+        // Each attempt met a write-out. With the lock held none can be captured.
+        let _long_hold = self.shared.begin_long_hold();
+        let recent = self.shared.lock_recent();
+        let (at, generation, epoch) = {
+            let inner = self.shared.lock();
+            (at(&inner), inner.generation, inner.epoch)
+        };
+        let read = rows(generation, memory(&recent));
+        self.is_still(epoch)?;
+        Ok((at, epoch, self.checked(generation, read)?))
+    }
+
+    /// Reports damage that a read has found. Only for reads that are known to be consistent: others may miss rows that were
+    /// removed meanwhile.
+    fn checked<T>(&self, generation: Generation, read: Result<T, Error>) -> Result<T, Error> {
+        read.inspect_err(|error| self.shared.report(generation, error))
+    }
+
+    /// Whether the epoch is the same as before the read. `Closed` if the rows may have been removed meanwhile.
+    fn is_still(&self, epoch: u64) -> Result<bool, Error> {
+        let inner = self.shared.lock();
+        if inner.condition == Condition::Closed { Err(Error::Closed) } else { Ok(inner.epoch == epoch) }
+    }
+
+    /// Calls `each` for the rows of a range in order; a row in memory replaces the one in the store. Returns whether `each` ended
+    /// it early.
+    fn merged(
+        &self,
+        generation: Generation,
+        app: &AppId,
+        hours: Range<Hour>,
+        recent: Vec<(Hour, Arc<StoredRollup>)>,
+        mut each: impl FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>,
+    ) -> Result<bool, Error> {
+        let (mut recent, tombstones) = (recent.into_iter().peekable(), self.shared.tombstones());
+        let visited = self.shared.blocks(generation).visit(app, hours, |hour, stored| {
+            if tombstones.hide(app, hour, &stored) {
+                return ControlFlow::Continue(());
+            }
+            while let Some((before, row)) = recent.next_if(|(recent, _)| *recent < hour) {
+                each(before, row)?;
+            }
+            each(hour, recent.next_if(|(recent, _)| *recent == hour).map_or_else(|| Arc::new(stored), |(_, row)| row))
+        })?;
+        Ok(visited.is_break() || recent.try_for_each(|(hour, row)| each(hour, row)).is_break())
+    }
+
+    /// An app's first hour in the store that is not erased.
+    fn first_stored(&self, generation: Generation, app: &AppId) -> Result<Option<Hour>, Error> {
+        let tombstones = self.shared.tombstones();
+        let mut first = self.shared.blocks(generation).at(app, Hour(0))?.map(|block| block.first());
+        if first.take_if(|first| tombstones.cover(app, *first)).is_some() {
+            self.merged(generation, app, ALL_HOURS, Vec::new(), |hour, _| {
+                first = Some(hour);
+                ControlFlow::Break(())
+            })?;
+        }
+        Ok(first)
+    }
+
+    /// The first apps of a range. Seeks from one app to the next instead of reading all of their rows.
+    fn merged_apps(
+        &self,
+        generation: Generation,
+        from: &[u8],
+        to: &[u8],
+        wanted: usize,
+        recent: Vec<AppHours>,
+    ) -> Result<Vec<AppHours>, Error> {
+        let mut apps: BTreeMap<AppId, AppHours> = recent.into_iter().map(|hours| (hours.app.clone(), hours)).collect();
+        let (blocks, mut from) = (self.shared.blocks(generation), from.to_vec());
+        let (tombstones, mut found) = (self.shared.tombstones(), 0);
+        while found < wanted
+            && let Some((app, block)) = blocks.first_in(&from, to)?
+        {
+            let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
+            from = keys::app_end(app.as_str());
+            if tombstones.cover(&app, first) {
+                let Some(kept) = self.first_stored(generation, &app)? else { continue };
+                first = kept;
+            }
+            if tombstones.cover(&app, last) {
+                self.merged(generation, &app, ALL_HOURS, Vec::new(), |hour, _| {
+                    last = hour;
+                    ControlFlow::Continue(())
+                })?;
+            }
+            found += 1;
+            let hours = apps.entry(app.clone()).or_insert(AppHours { app, first, last });
+            (hours.first, hours.last) = (hours.first.min(first), hours.last.max(last));
+        }
+        Ok(apps.into_values().take(wanted).collect())
+    }
+
+    /// The first `limit` entries in the store, without those that are `known` from memory: a full disk may have lost some of
+    /// their pieces.
+    fn stored_quarantined(
+        &self,
+        generation: Generation,
+        from: Offset,
+        limit: usize,
+        known: &BTreeSet<u64>,
+    ) -> Result<Vec<Quarantined>, Error> {
+        let (mut entries, mut found) = (Vec::new(), 0);
+        let mut pieces: Vec<Vec<u8>> = Vec::new();
+        let mut open: Option<u64> = None;
+        let (mut from, to) = (
+            self.shared.key(generation, &keys::quarantined(from.0, 0)),
+            self.shared.key(generation, &[RowKind::Quarantined as u8 + 1]),
+        );
+        while found < limit {
+            let row = self.shared.rows.scan(&from, &to, 1)?.pop();
+            let next = match &row {
+                Some((key, _)) => {
+                    let suffix = self.suffix_of(key)?;
+                    let (offset, _) =
+                        keys::split_quarantined(suffix).ok_or_else(|| damaged(self.shared.id, suffix, "key"))?;
+                    Some(offset)
+                }
+                None => None,
+            };
+            // The pieces of an entry are complete when the next entry begins.
+            if let Some(offset) = open
+                && next != Some(offset)
+            {
+                found += 1;
+                let pieces = std::mem::take(&mut pieces);
+                if !known.contains(&offset) {
+                    let suffix = keys::quarantined(offset, 0);
+                    let entry = quarantine::entry(offset, &pieces);
+                    entries.push(entry.map_err(|error| damaged(self.shared.id, &suffix, error))?);
+                }
+            }
+            let Some((key, value)) = row else { break };
+            open = next;
+            pieces.push(value);
+            from = [key, vec![0]].concat();
+        }
+        Ok(entries)
+    }
+
+    fn suffix_of<'a>(&self, key: &'a [u8]) -> Result<&'a [u8], Error> {
+        keys::split(key).map(|(_, suffix)| suffix).ok_or_else(|| damaged(self.shared.id, key, "key"))
+    }
+}
+
+/// What [`Reader::fold`] returns.
+struct Folded<T> {
+    at: StoredAt,
+    content: T,
+    has_more: bool,
+    is_known: bool,
+}
+
+fn at(inner: &Inner) -> StoredAt {
+    StoredAt {
+        consumed: inner.summary.offset(),
+        watermark_ms: inner.summary.watermark_ms,
+        age: inner.freshness.age(),
+        revision_floor: inner.summary.erasures.revision_floor,
+    }
+}

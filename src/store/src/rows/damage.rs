@@ -1,0 +1,81 @@
+//! Markers in the data directory which say that stored rows are damaged.
+//!
+//! A node that finds damage leaves a marker and stops. At its next start the partition is rebuilt in a new generation, from the
+//! log or from another replica, and its old rows stay until something of the new ones is durable. If the engine's own files are
+//! damaged, the whole store is moved aside.
+
+use super::keys::Generation;
+use crate::error::Error;
+use cluster_base::PartitionId;
+use cluster_base::environment::{Access, Environment};
+use std::io;
+use std::path::Path;
+
+/// The marker of the whole store; those of partitions begin with it.
+const MARKER: &str = "rollups.damaged";
+
+/// Damage of the whole store, or of one generation of a partition's rows.
+#[derive(Clone)]
+pub struct Damage {
+    environment: Environment,
+    /// A file in the data directory.
+    marker: String,
+}
+
+impl Damage {
+    /// Damage of the whole store.
+    pub fn of_store(environment: &Environment) -> Damage {
+        Damage { environment: environment.clone(), marker: MARKER.to_owned() }
+    }
+
+    /// Damage of one generation of a partition's rows; generation 0 if the row that names the current one cannot be read.
+    pub fn of_rows(environment: &Environment, partition: PartitionId, generation: Generation) -> Damage {
+        Damage { environment: environment.clone(), marker: markers_of(partition) + &generation.to_string() }
+    }
+
+    /// Whether its marker is there.
+    pub fn is_known(&self) -> io::Result<bool> {
+        Ok(self.environment.disk.list(Path::new(""))?.contains(&self.marker))
+    }
+
+    /// Removes the marker. Durable on return.
+    pub fn forget(&self) -> io::Result<()> {
+        let disk = &self.environment.disk;
+        disk.remove(self.marker.as_ref())?;
+        disk.sync_directory(Path::new(""))
+    }
+
+    /// Stops the node if an error says that a row is damaged.
+    pub fn report(&self, error: &Error) {
+        if matches!(error, Error::Damaged { .. }) {
+            self.stop(&error.to_string());
+        }
+    }
+
+    /// Leaves the marker for the next start and stops the node.
+    pub fn stop(&self, reason: &str) {
+        let disk = &self.environment.disk;
+        // The marker may exist already. If it cannot be written, the next process finds the damage again.
+        let _ = disk
+            .create(self.marker.as_ref(), Access::Cached)
+            .and_then(|file| file.sync())
+            .and_then(|()| disk.sync_directory("".as_ref()));
+        self.environment.tasks.fail(reason.to_owned());
+    }
+}
+
+/// Removes the markers of a partition's other generations. Otherwise they would mark sound rows later: a new store counts
+/// generations from 1 again.
+pub fn forget_old(environment: &Environment, partition: PartitionId, current: Generation) -> io::Result<()> {
+    let (of_partition, newest) = (markers_of(partition), Damage::of_rows(environment, partition, current));
+    let names = environment.disk.list(Path::new(""))?.into_iter();
+    for marker in names.filter(|name| name.starts_with(&of_partition) && *name != newest.marker) {
+        Damage { marker, ..newest.clone() }.forget()?;
+    }
+    Ok(())
+}
+
+/// The start of the names of a partition's markers. The generation follows.
+fn markers_of(partition: PartitionId) -> String {
+    format!("{MARKER}-{}-", partition.0)
+}

@@ -1,0 +1,529 @@
+//! A row store in sled. Only this file and `sled_opening` use it.
+//!
+//! What is stored here can be rebuilt from the log or from other replicas. How the weaknesses of sled 0.34.7 are handled:
+//! - Its `flush` does not fsync, so we sync every file and directory of the store after it.
+//! - It may fail or panic while it opens files after a crash. Then the directory is moved aside and an empty store is opened.
+//! - Once a write finds the disk full, it refuses all later writes, and reads of rows that were not flushed. Then the database is
+//!   opened again, which keeps at least what was flushed. [`ReservedSpace`] is kept for that.
+//! - `transaction` may panic, so it is not used. Nor is the flusher thread.
+//! - While it applies a batch, it blocks reads, and keeps each page that the batch has replaced in memory, some 4 KB for each
+//!   row. So large batches are applied in steps, unless they are indivisible, and [`Redo`] keeps them until all steps are
+//!   durable.
+//! - It looks at the size of its cache only once in 16,384 accesses, however large the pages are. So a large row is accessed several
+//!   times when it is read.
+//! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled::copy).
+
+pub mod copy;
+pub mod opening;
+pub mod redo;
+
+use super::{Change, Parts, Row, RowBatch, RowStore, Syncs, Visit};
+use crate::error::Error;
+use cluster_base::environment::{has_too_many_files, is_exhausted, lock, read_lock, write_lock};
+use opening::{OpenError, ReservedSpace, move_aside, panic_text, reread, reread_whole, sync_path};
+use redo::{Changes, Draft, Redo};
+use std::fs;
+use std::io;
+use std::ops::{Bound, ControlFlow};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, RwLock};
+
+/// Larger batches are applied in steps. This many rows take 16 MiB for replaced pages, and more if their neighbours are large.
+const ROWS_AT_ONCE_MAX: usize = 4 * STEP_ROWS;
+/// Attempts to read on a full disk.
+const READ_ATTEMPTS_MAX: u32 = 8;
+/// Rows in each step of a larger batch. A step takes some 40 ms.
+const STEP_ROWS: usize = 1024;
+/// A row counts as one more for each this many bytes, in the size of a batch and as an access to the cache.
+const ROW_BYTES: usize = 512;
+/// A store is replaced by a copy if its file is this many times as large as its rows. Two to three times is usual.
+const WASTE_FACTOR: u64 = 4;
+/// Less waste than this is not worth a copy.
+const WASTE_BYTES_MIN: u64 = 32 << 20;
+/// A key after all others.
+const KEYS_END: [u8; 8] = [u8::MAX; 8];
+
+/// A sled database in a directory of its own.
+pub struct SledRows {
+    directory: PathBuf,
+    cache_bytes: u64,
+    /// `None` after [`RowStore::close`], and while it cannot be opened again.
+    db: RwLock<Option<sled::Db>>,
+    was_moved_aside: bool,
+    reserved: ReservedSpace,
+    /// Whether the disk was full, so that the database has to be opened again.
+    has_failed: AtomicBool,
+    /// How many times that was so, see [`RowStore::losses`].
+    losses: AtomicU64,
+    syncs: Syncs,
+    redo: Redo,
+    /// Locked while writing. Whoever needs a [`Draft`] too begins that first.
+    redo_state: Mutex<RedoState>,
+}
+
+/// How much of the batch in the redo file is applied. No other batch is applied before this one is durable, because after a crash
+/// it is applied again, and must not overwrite newer rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RedoState {
+    /// There is no such batch.
+    Empty,
+    /// Some steps are missing, or may be lost: all have to be applied again.
+    Partial,
+    /// All steps are applied, but not flushed.
+    Applied,
+}
+
+impl SledRows {
+    /// Opens the store in `directory`, which is created if it is missing. If its files are unreadable, the directory is moved
+    /// aside, with `now_ms` (wall clock) and the reason in its name, and an empty store is opened. All rows are durable on
+    /// return.
+    ///
+    /// Fails, and leaves the directory as it is, if the cause lies elsewhere: no permission, a full disk, too many open files, a
+    /// lock of another process.
+    pub fn open(directory: &Path, now_ms: u64, cache_bytes: u64) -> io::Result<SledRows> {
+        let (reserved, redo, syncs) = (ReservedSpace::beside(directory), Redo::beside(directory), Syncs::default());
+        redo.reopen(&syncs)?;
+        copy::recover(directory)?;
+        if !directory.exists() {
+            // The redo file belongs to a store that was removed.
+            redo.remove(&syncs)?;
+        }
+        let interrupted = match redo.changes() {
+            Err(error) if opening::is_external(&error) => return Err(error),
+            read => read.map_err(|error| OpenError::Unreadable(error.to_string())),
+        };
+        let opened =
+            interrupted.and_then(|batch| Ok((opening::open(directory, cache_bytes, &reserved, reread_whole)?, batch)));
+        let mut was_moved_aside = false;
+        let (db, interrupted) = match opened {
+            Ok(opened) => opened,
+            Err(OpenError::External(error)) => return Err(error),
+            Err(OpenError::Unreadable(reason)) => {
+                let aside = move_aside(directory, now_ms, "unopenable")?;
+                redo.remove(&syncs)?;
+                was_moved_aside = true;
+                tracing::error!(
+                    directory = %directory.display(), aside = ?aside, reason,
+                    "the row store did not open and was moved aside; its rows are rebuilt from the log and from peers"
+                );
+                (opening::open(directory, cache_bytes, &reserved, reread_whole)?, None)
+            }
+        };
+        let rows = SledRows {
+            directory: directory.to_path_buf(),
+            cache_bytes,
+            db: RwLock::new(Some(db)),
+            was_moved_aside,
+            reserved,
+            has_failed: AtomicBool::new(false),
+            losses: AtomicU64::new(0),
+            syncs,
+            redo,
+            redo_state: Mutex::new(RedoState::Empty),
+        };
+        rows.reserved.grow_fully(directory);
+        if let Some(changes) = interrupted {
+            tracing::info!("rows that an earlier process was writing are written again");
+            rows.reserved.grow(directory)?;
+            rows.apply_steps(changes, &mut rows.lock_redo_state())?;
+        }
+        // Writes of a process that was killed may be in the page cache only.
+        rows.flush()?;
+        Ok(rows)
+    }
+
+    /// Whether [`SledRows::open`] has moved an unreadable store aside.
+    pub fn was_moved_aside(&self) -> bool {
+        self.was_moved_aside
+    }
+
+    fn with_db<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
+        let db = read_lock(&self.db);
+        work(db.as_ref().filter(|_| !self.has_failed.load(Relaxed)).ok_or_else(|| self.closed())?).map_err(io_error)
+    }
+
+    /// Reads, several times if the disk is full: sled may write even during a read, and reports at any read what it could not
+    /// write. `InvalidData`: sled has panicked, which it does if its files are damaged.
+    fn read<T>(&self, mut work: impl FnMut(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let losses = self.losses();
+            let read = catch_unwind(AssertUnwindSafe(|| self.with_db(&mut work)));
+            match read {
+                Ok(Err(error)) if is_exhausted(&error) && attempts < READ_ATTEMPTS_MAX => self.recover_if_full()?,
+                Ok(outcome) => return outcome,
+                Err(panic) => {
+                    self.recover_if_full()?;
+                    // The panic means damage, unless a full disk has caused it.
+                    if self.losses() == losses || attempts == READ_ATTEMPTS_MAX {
+                        return Err(io::Error::new(io::ErrorKind::InvalidData, panic_text(&*panic).to_owned()));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Opens the database again if sled could not write something, because it then refuses to read it. The flush finds that out;
+    /// the thread that wrote may not know yet.
+    fn recover_if_full(&self) -> io::Result<()> {
+        self.write(|state| match self.flush_with(state) {
+            Err(error) if is_exhausted(&error) => Ok(()),
+            flushed => flushed,
+        })
+    }
+
+    fn closed(&self) -> io::Error {
+        match self.has_failed.load(Relaxed) {
+            true => io::Error::new(io::ErrorKind::StorageFull, "the row store has found no room to be opened again"),
+            false => io::Error::other("the row store is closed"),
+        }
+    }
+
+    /// Makes the batch in the redo file durable, and all batches before it. Returns whether there was one.
+    fn finish(&self, state: &mut RedoState) -> io::Result<bool> {
+        if *state == RedoState::Partial {
+            self.reserved.grow(&self.directory)?;
+            self.apply_redo(state)?;
+        }
+        let is_applied = *state == RedoState::Applied;
+        if is_applied {
+            self.flush_with(state)?;
+        }
+        Ok(is_applied)
+    }
+
+    /// Begins the next redo file once the last one is gone: the disk may have room for only one.
+    fn draft(&self) -> io::Result<Draft<'_>> {
+        self.finish_interrupted()?;
+        self.redo.draft()
+    }
+
+    /// Makes a draft the redo file, and applies it.
+    fn apply_draft(&self, draft: Draft<'_>) -> io::Result<()> {
+        self.write(|state| {
+            self.reserved.grow(&self.directory)?;
+            if !self.finish(state)? {
+                // Otherwise the redo file could survive a power cut that loses an earlier batch.
+                self.flush_with(state)?;
+            }
+            draft.commit(&self.syncs)?;
+            self.apply_redo(state)
+        })
+    }
+
+    /// Applies the batch in the redo file, which must be there.
+    fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
+        *state = RedoState::Partial;
+        let gone = || io::Error::other("what was being written is gone");
+        self.apply_steps(self.redo.changes()?.ok_or_else(gone)?, state)
+    }
+
+    fn apply_steps(&self, changes: Changes, state: &mut RedoState) -> io::Result<()> {
+        *state = RedoState::Partial;
+        let (mut step, mut rows) = (Vec::new(), 0);
+        for change in changes {
+            let (key, value) = change?;
+            rows += weight(value.as_deref());
+            step.push((key, value));
+            if rows >= STEP_ROWS {
+                self.apply_step(step.drain(..))?;
+                rows = 0;
+            }
+        }
+        self.apply_step(step)?;
+        *state = RedoState::Applied;
+        Ok(())
+    }
+
+    fn apply_step(&self, step: impl IntoIterator<Item = Change>) -> io::Result<()> {
+        let mut changes = sled::Batch::default();
+        for (key, value) in step {
+            match value {
+                Some(value) => changes.insert(key, value),
+                None => changes.remove(key),
+            }
+        }
+        // A full disk leaves any part of the changes in sled's cache. Readers are kept out until they can know that.
+        let db = write_lock(&self.db);
+        self.noting_full(db.as_ref().ok_or_else(|| self.closed())?.apply_batch(changes).map_err(io_error))
+    }
+
+    fn flush_with(&self, state: &mut RedoState) -> io::Result<()> {
+        match self.noting_full(self.with_db(|db| db.flush())) {
+            Err(error) if is_exhausted(&error) => return Err(error),
+            flushed => self.syncs.note(flushed.map(drop))?,
+        }
+        let synced = sync_tree(&self.directory).and_then(|()| self.directory.parent().map_or(Ok(()), sync_path));
+        if let Err(error) = &synced
+            && has_too_many_files(error)
+        {
+            return synced; // No file was synced in vain: it was not opened.
+        }
+        self.syncs.note(synced)?;
+        if *state == RedoState::Applied {
+            self.redo.remove(&self.syncs)?;
+            *state = RedoState::Empty;
+        }
+        Ok(())
+    }
+
+    /// Notes if a write has found the disk full.
+    fn noting_full<T>(&self, written: io::Result<T>) -> io::Result<T> {
+        written.inspect_err(|error| {
+            if is_exhausted(error) {
+                self.note_full();
+            }
+        })
+    }
+
+    /// Notes that the database has to be opened again, which loses what was not flushed.
+    fn note_full(&self) {
+        let has_failed = self.has_failed.swap(true, Relaxed);
+        self.losses.fetch_add(u64::from(!has_failed), Relaxed);
+    }
+
+    /// Runs `work` while nobody else writes. If the disk was full, before or during it, opens the database again.
+    fn write<T>(&self, work: impl FnOnce(&mut RedoState) -> io::Result<T>) -> io::Result<T> {
+        self.syncs.check()?;
+        let mut state = self.lock_redo_state();
+        self.reopen(&mut state)?;
+        let written = work(&mut state);
+        self.reopen(&mut state)?;
+        written
+    }
+
+    fn lock_redo_state(&self) -> MutexGuard<'_, RedoState> {
+        lock(&self.redo_state)
+    }
+
+    /// Replaces the files by a copy, unless the rows take `row_bytes_max` or the copy fails. Returns whether it has.
+    fn replace_by_copy(&self, row_bytes_max: u64) -> io::Result<bool> {
+        // Page by page, because writers wait for a read.
+        let (mut row_bytes, mut from) = (0, Vec::new());
+        while row_bytes < row_bytes_max
+            && let page @ [.., (last, _)] = &self.scan(&from, &KEYS_END, STEP_ROWS / 8)?[..]
+        {
+            row_bytes += page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+            from = [last, &[0][..]].concat();
+        }
+        if row_bytes >= row_bytes_max {
+            return Ok(false);
+        }
+        tracing::info!(row_bytes, "copying the row store, to give back the space that it does not need");
+        self.write(|state| {
+            self.finish(state)?;
+            self.flush_with(state)?;
+            match self.copy() {
+                Ok(()) => self.syncs.note(self.change_to_copy()).map(|()| true),
+                Err(error) => {
+                    tracing::warn!(%error, "the row store was not copied");
+                    copy::recover(&self.directory).map(|()| false)
+                }
+            }
+        })
+    }
+
+    /// Makes a durable copy of all rows. Nobody may write meanwhile.
+    fn copy(&self) -> io::Result<()> {
+        let directory = copy::unfinished(&self.directory);
+        copy::recover(&self.directory)?;
+        let open = || opening::open_unlocked(&directory, self.cache_bytes / 4, |_| Ok(()));
+        let copy = open()?;
+        self.with_db(|db| {
+            for row in db.iter() {
+                let (key, value) = row?;
+                weigh_in_cache(db, &key, &value)?;
+                copy.insert(key, value)?;
+            }
+            copy.flush()
+        })?;
+        drop(copy);
+        // The first opening reads all that was written. It is done now, while readers still have the old store.
+        open()?.flush().map_err(io_error)?;
+        sync_tree(&directory)
+    }
+
+    /// Closes the database, and opens the copy in its place.
+    fn change_to_copy(&self) -> io::Result<()> {
+        let mut db = write_lock(&self.db);
+        drop(db.take());
+        copy::commit(&self.directory)?;
+        *db = Some(opening::open(&self.directory, self.cache_bytes, &self.reserved, |_| Ok(()))?);
+        drop(db);
+        self.reserved.release()?;
+        self.reserved.grow_fully(&self.directory);
+        tracing::info!("the row store was replaced by its copy");
+        sync_tree(&self.directory)
+    }
+
+    /// Opens the database again if the disk was full.
+    fn reopen(&self, state: &mut RedoState) -> io::Result<()> {
+        if !self.has_failed.load(Relaxed) {
+            return Ok(());
+        }
+        // Keeps readers out until the new database is there.
+        let mut db = write_lock(&self.db);
+        drop(db.take());
+        if *state == RedoState::Applied {
+            *state = RedoState::Partial;
+        }
+        self.reserved.release()?;
+        let opened = opening::open(&self.directory, self.cache_bytes, &self.reserved, reread).map_err(io::Error::from);
+        *db = Some(opened.map_err(|error| match opening::is_locked(&error) {
+            // The old database keeps the lock while it still tries to write. The next call tries again.
+            true => io::Error::new(io::ErrorKind::StorageFull, error),
+            false => error,
+        })?);
+        self.has_failed.store(false, Relaxed);
+        drop(db);
+        self.reserved.grow_fully(&self.directory);
+        tracing::warn!(directory = %self.directory.display(), "the disk was full, and the row store was opened again");
+        Ok(())
+    }
+}
+
+impl RowStore for SledRows {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        self.read(|db| Ok(db.get(key)?.map(|value| value.to_vec())))
+    }
+
+    fn may_wait(&self) -> bool {
+        self.has_failed.load(Relaxed) || self.redo_state.try_lock().is_err()
+    }
+
+    fn visit(&self, from: &[u8], to: &[u8], each: &mut Visit<'_>) -> io::Result<()> {
+        if from >= to {
+            return Ok(());
+        }
+        let mut last: Option<sled::IVec> = None;
+        let mut panicked = None;
+        let visited = self.read(|db| {
+            // A repeated read continues after the rows that `each` has seen.
+            let seen = last.clone();
+            let from = seen.as_ref().map_or(Bound::Included(from), |seen| Bound::Excluded(seen.as_ref()));
+            for row in db.range::<&[u8], _>((from, Bound::Excluded(to))) {
+                let (key, value) = row?;
+                weigh_in_cache(db, &key, &value)?;
+                // A panic of `each` says nothing about the rows, so it is passed on.
+                match catch_unwind(AssertUnwindSafe(|| each(&key, &value))) {
+                    Ok(ControlFlow::Continue(())) => last = Some(key),
+                    Ok(ControlFlow::Break(())) => break,
+                    Err(panic) => {
+                        panicked = Some(panic);
+                        break;
+                    }
+                }
+            }
+            Ok(())
+        });
+        panicked.map_or(visited, |panic| resume_unwind(panic))
+    }
+
+    fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<Row>> {
+        if from >= to {
+            return Ok(None);
+        }
+        self.read(|db| {
+            let Some((key, value)) = db.range(from..to).next_back().transpose()? else { return Ok(None) };
+            weigh_in_cache(db, &key, &value)?;
+            Ok(Some((key.to_vec(), value.to_vec())))
+        })
+    }
+
+    fn apply(&self, batch: RowBatch) -> io::Result<()> {
+        let rows: usize = batch.changes().iter().map(|(_, value)| weight(value.as_deref())).sum();
+        if rows > ROWS_AT_ONCE_MAX && !batch.is_indivisible() {
+            let mut draft = self.draft()?;
+            draft.add(&batch)?;
+            drop(batch);
+            return self.apply_draft(draft);
+        }
+        self.write(|state| {
+            self.reserved.grow(&self.directory)?;
+            self.finish(state)?;
+            self.apply_step(batch)
+        })
+    }
+
+    fn apply_parts(&self, parts: &mut Parts<'_>) -> Result<(), Error> {
+        let first = parts.next().transpose()?.unwrap_or_default();
+        let Some(second) = parts.next() else { return Ok(self.apply(first)?) };
+        let mut draft = self.draft()?;
+        for part in [Ok(first), second].into_iter().chain(parts) {
+            draft.add(&part?)?;
+        }
+        Ok(self.apply_draft(draft)?)
+    }
+
+    fn losses(&self) -> u64 {
+        self.losses.load(Relaxed)
+    }
+
+    fn finish_interrupted(&self) -> io::Result<()> {
+        self.write(|state| self.finish(state).map(drop))
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.write(|state| self.flush_with(state))
+    }
+
+    fn compact(&self, free_bytes: u64) -> io::Result<()> {
+        let file_bytes = fs::metadata(self.directory.join("db"))?.len();
+        let worth_below = (file_bytes.saturating_sub(WASTE_BYTES_MIN)).min(free_bytes) / WASTE_FACTOR;
+        self.replace_by_copy(worth_below).map(drop)
+    }
+
+    fn scrub(&self, free_bytes: u64) -> io::Result<bool> {
+        self.replace_by_copy(free_bytes / WASTE_FACTOR)
+    }
+
+    fn remove_asides(&self, before_ms: u64) -> io::Result<()> {
+        opening::remove_asides(&self.directory, before_ms)
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.flush()?;
+        let db = write_lock(&self.db).take();
+        drop(db);
+        Ok(())
+    }
+}
+
+/// For how many small rows one with this value counts.
+fn weight(value: Option<&[u8]>) -> usize {
+    1 + value.map_or(0, <[u8]>::len) / ROW_BYTES
+}
+
+/// Accesses a row that was just read as often as it counts.
+fn weigh_in_cache(db: &sled::Db, key: &[u8], value: &[u8]) -> sled::Result<()> {
+    (1..weight(Some(value))).try_for_each(|_| db.contains_key(key).map(drop))
+}
+
+fn io_error(error: sled::Error) -> io::Error {
+    match error {
+        sled::Error::Io(error) => error,
+        sled::Error::Corruption { .. } => io::Error::new(io::ErrorKind::InvalidData, error),
+        error => io::Error::other(error),
+    }
+}
+
+/// Fsyncs every file and directory below `directory`, and itself.
+fn sync_tree(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        match entry.file_type() {
+            Ok(kind) if kind.is_dir() => sync_tree(&entry.path())?,
+            Ok(_) => sync_path(&entry.path())?,
+            // sled may have removed an old snapshot or blob in the meantime.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+    }
+    sync_path(directory)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,286 @@
+//! Opens sled's files after a crash, or on a full disk.
+//!
+//! sled writes a snapshot of its page table when it opens, which needs space. Without it, a node with a full disk could not
+//! answer reads, and would take its store for damaged. So [`ReservedSpace`] is kept for that.
+
+use crate::rows::ASIDE_MAX;
+use cluster_base::environment::is_exhausted;
+use std::fs;
+use std::io::{self, Read};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Space is reserved in steps of this many bytes.
+const RESERVE_STEP_BYTES: u64 = 4 * 1024 * 1024;
+/// sled's snapshot may take 1/32 of the data file. Measured: 1.5 %.
+const RESERVE_SHARE: u64 = 32;
+
+/// Files are read in pieces of this many bytes.
+const READ_BYTES: usize = 1024 * 1024;
+
+/// Attempts to open a locked store, and the pause between them: five seconds in all.
+const LOCK_ATTEMPTS_MAX: u32 = 100;
+const LOCK_PAUSE: Duration = Duration::from_millis(50);
+
+/// Linux's EIO, ENFILE and EMFILE. `io::ErrorKind` has no names for them.
+const DISK_FAILED: i32 = 5;
+const OPEN_FILES_OF_SYSTEM: i32 = 23;
+const OPEN_FILES_OF_PROCESS: i32 = 24;
+
+/// A file beside a store that reserves disk space for opening it.
+pub struct ReservedSpace {
+    path: PathBuf,
+}
+
+impl ReservedSpace {
+    /// The reserved space of the store in `directory`.
+    pub fn beside(directory: &Path) -> ReservedSpace {
+        ReservedSpace { path: directory.with_extension("room") }
+    }
+
+    /// Reserves one more step, unless there is enough for opening the store in `directory`. `StorageFull`: nothing is reserved,
+    /// and there is no space for even one step.
+    pub fn grow(&self, directory: &Path) -> io::Result<()> {
+        let held = length(&self.path)?;
+        if held > length(&directory.join("db"))? / RESERVE_SHARE {
+            return Ok(());
+        }
+        let mut file = fs::OpenOptions::new().create(true).append(true).open(&self.path)?;
+        match io::copy(&mut io::repeat(0xaa).take(RESERVE_STEP_BYTES), &mut file).and_then(|_| file.sync_all()) {
+            Err(error) if is_exhausted(&error) && held > 0 => file.set_len(held),
+            Err(error) => file.set_len(held).and(Err(error)),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Reserves as much as opening the store may take, or as much as the disk has.
+    pub fn grow_fully(&self, directory: &Path) {
+        let held = || length(&self.path).unwrap_or_default();
+        loop {
+            let before = held();
+            if self.grow(directory).is_err() || held() == before {
+                return;
+            }
+        }
+    }
+
+    /// Gives the space back to the disk.
+    pub fn release(&self) -> io::Result<()> {
+        remove_if_there(&self.path)
+    }
+}
+
+/// Why a store did not open.
+#[derive(Debug)]
+pub enum OpenError {
+    /// The files cannot be read. The store has to be replaced by an empty one.
+    Unreadable(String),
+    /// The cause lies outside of the files, which may be sound: no permission, a full disk, a lock.
+    External(io::Error),
+}
+
+impl From<OpenError> for io::Error {
+    fn from(error: OpenError) -> io::Error {
+        match error {
+            OpenError::External(error) => error,
+            OpenError::Unreadable(reason) => io::Error::other(reason),
+        }
+    }
+}
+
+/// Opens the store in `directory`, which is created if it is missing. If that fails and a full disk may be the cause, gives the
+/// reserved space back and tries again.
+///
+/// `reread`: what to do with each file before, [`reread`] or [`reread_whole`].
+pub fn open(
+    directory: &Path,
+    cache_bytes: u64,
+    room: &ReservedSpace,
+    reread: fn(&Path) -> io::Result<()>,
+) -> Result<sled::Db, OpenError> {
+    match open_unlocked(directory, cache_bytes, reread) {
+        Err(OpenError::External(error)) if !is_exhausted(&error) => return Err(OpenError::External(error)),
+        Ok(db) => return Ok(db),
+        // On a full disk sled may also fail with other errors, or panic. So any failure is tried again with more space.
+        Err(_) => room.release().map_err(OpenError::External)?,
+    }
+    match open_unlocked(directory, cache_bytes, reread) {
+        Err(OpenError::Unreadable(reason)) => match room.grow(directory) {
+            Ok(()) => Err(OpenError::Unreadable(reason)),
+            // There is still no space, which explains the failure: the files may be sound.
+            Err(error) => Err(OpenError::External(error)),
+        },
+        outcome => outcome,
+    }
+}
+
+/// Opens the store, and waits some time for its lock: the threads of a database that was just closed release it late.
+pub fn open_unlocked(
+    directory: &Path,
+    cache_bytes: u64,
+    reread: fn(&Path) -> io::Result<()>,
+) -> Result<sled::Db, OpenError> {
+    if directory.exists() {
+        let prepared = remove_unfinished_snapshots(directory).and_then(|()| for_each_file(directory, reread));
+        prepared.map_err(OpenError::External)?;
+    }
+    let mut attempt = 0;
+    loop {
+        match open_caught(directory, cache_bytes) {
+            Err(OpenError::External(error)) if is_locked(&error) && attempt < LOCK_ATTEMPTS_MAX => {
+                attempt += 1;
+                std::thread::sleep(LOCK_PAUSE);
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Tries once to open a store.
+pub fn open_caught(directory: &Path, cache_bytes: u64) -> Result<sled::Db, OpenError> {
+    let config = sled::Config::new().path(directory).flush_every_ms(None).cache_capacity(cache_bytes);
+    match catch_unwind(AssertUnwindSafe(|| config.open())) {
+        Ok(Ok(db)) => Ok(db),
+        Ok(Err(sled::Error::Io(error))) if is_external(&error) => Err(OpenError::External(error)),
+        Ok(Err(error)) => Err(OpenError::Unreadable(error.to_string())),
+        Err(panic) => Err(OpenError::Unreadable(panic_text(&*panic).to_owned())),
+    }
+}
+
+/// Removes unfinished snapshots, because sled would take the newest of them for complete and fail to open. The snapshot before it
+/// and the log since then are still there: sled removes them only after it has given the new one its final name.
+fn remove_unfinished_snapshots(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            remove_if_there(&path)?;
+        }
+    }
+    Ok(())
+}
+
+/// Drops a file from the page cache, so that it is read from the disk. Data that an earlier process failed to sync may still be
+/// in the cache, and would be lost in the next power cut.
+pub fn reread(path: &Path) -> io::Result<()> {
+    cluster_base::environment::File::reread(&fs::File::open(path)?)
+}
+
+/// Reads the whole file from the disk, and fails if a part is unreadable. sled itself would take that part for the end of its
+/// log, and overwrite what follows.
+pub fn reread_whole(path: &Path) -> io::Result<()> {
+    let read = || {
+        reread(path)?;
+        let (mut file, mut piece) = (fs::File::open(path)?, vec![0; READ_BYTES]);
+        while file.read(&mut piece)? > 0 {}
+        Ok(())
+    };
+    read().map_err(|error: io::Error| match is_exhausted(&error) {
+        true => error,
+        false => io::Error::new(
+            error.kind(),
+            format!(
+                "reading {}: {error}; if this lasts, move the store's directory away: its rows are rebuilt from the log and from \
+                 other nodes",
+                path.display()
+            ),
+        ),
+    })
+}
+
+fn for_each_file(directory: &Path, work: fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => for_each_file(&entry.path(), work)?,
+            false => work(&entry.path())?,
+        }
+    }
+    Ok(())
+}
+
+/// Whether the cause of an error lies outside of the store's files.
+pub fn is_external(error: &io::Error) -> bool {
+    use io::ErrorKind::{PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+    let is_kind = matches!(error.kind(), PermissionDenied | QuotaExceeded | ReadOnlyFilesystem | StorageFull);
+    is_kind
+        || is_locked(error)
+        || matches!(error.raw_os_error(), Some(DISK_FAILED | OPEN_FILES_OF_SYSTEM | OPEN_FILES_OF_PROCESS))
+}
+
+/// Whether another process, or a database that is still closing, holds the lock. sled has no error kind for it.
+pub fn is_locked(error: &io::Error) -> bool {
+    error.to_string().contains("could not acquire lock")
+}
+
+/// The message of a panic, if it has one.
+pub fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("it panicked")
+}
+
+fn remove_if_there(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Bytes of a file; zero if it does not exist.
+fn length(path: &Path) -> io::Result<u64> {
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        found => Ok(found?.len()),
+    }
+}
+
+/// Renames a store's directory, and removes the oldest such directories beyond [`ASIDE_MAX`]. Returns the new name, `None` if
+/// there was no directory. Durable on return.
+pub fn move_aside(directory: &Path, now_ms: u64, reason: &str) -> io::Result<Option<PathBuf>> {
+    if !directory.exists() {
+        return Ok(None);
+    }
+    let parent = directory.parent().ok_or_else(|| io::Error::other("a row store needs a parent directory"))?;
+    let name = directory.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let aside = parent.join(format!("{name}.aside-{now_ms:013}-{reason}"));
+    if aside.exists() {
+        fs::remove_dir_all(&aside)?;
+    }
+    fs::rename(directory, &aside)?;
+    let mut old = asides(parent, &name)?;
+    while old.len() > ASIDE_MAX {
+        fs::remove_dir_all(old.remove(0))?;
+    }
+    sync_path(parent)?;
+    Ok(Some(aside))
+}
+
+/// Removes the directories that were moved aside before a time, in ms since the epoch.
+pub fn remove_asides(directory: &Path, before_ms: u64) -> io::Result<()> {
+    let (Some(parent), Some(name)) = (directory.parent(), directory.file_name()) else { return Ok(()) };
+    let name = name.to_string_lossy();
+    let first_kept = parent.join(format!("{name}.aside-{before_ms:013}"));
+    asides(parent, &name)?.into_iter().filter(|aside| *aside < first_kept).try_for_each(fs::remove_dir_all)
+}
+
+/// The directories that were moved aside, oldest first.
+pub fn asides(parent: &Path, name: &str) -> io::Result<Vec<PathBuf>> {
+    let prefix = format!("{name}.aside-");
+    let mut found = Vec::new();
+    for entry in fs::read_dir(parent)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(&prefix) {
+            found.push(entry.path());
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// Fsyncs a file or a directory, if it exists.
+pub fn sync_path(path: &Path) -> io::Result<()> {
+    match fs::File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file?.sync_all(),
+    }
+}

@@ -1,0 +1,373 @@
+//! Replaces a partition's state by a snapshot. A crash at any moment leaves the old state or the new one.
+//!
+//! 1. The snapshot's rows are written into a new generation, which nobody reads yet, and are checked on the way.
+//! 2. When all of them are there and durable, one row makes that generation the current one.
+//! 3. The rows of other generations are removed in the background, and again whenever the partition is opened.
+
+use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
+use crate::blocks::packing::Packing;
+use crate::dedup::{Identities, Limits};
+use crate::delete::remains;
+use crate::error::Error;
+use crate::rows::keys::RowKind;
+use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
+use crate::state::load::{encode_current, window_row};
+use crate::state::recent_row::rollup_hash;
+use crate::state::summary::{StateSummary, row_hash};
+use crate::state::tail::Tail;
+use crate::state::{Condition, PartitionState, Shared};
+use cluster_base::history::{self, Observation};
+use cluster_base::{Durable, SnapshotChunks};
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::format::{StoredRollup, codec};
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+/// Rows that are removed at a time.
+const REMOVE_ROWS: usize = 1024;
+
+/// Reads a snapshot chunk by chunk, and checks that it is complete and consistent.
+#[derive(Debug)]
+pub struct Checker {
+    /// The summary, and whether its digest of the rows uses the current hash, see [`StateSummary::decode_any`].
+    header: Option<(StateSummary, bool)>,
+    identities: Identities,
+    rollups: u64,
+    /// In these rollups.
+    events: u128,
+    rows_digest: u64,
+    /// Suffix of the last row that has to be in order: a rollup, or a piece of a quarantined entry.
+    last: Vec<u8>,
+    rows: u64,
+    is_over: bool,
+}
+
+impl Checker {
+    /// A checker that has read nothing yet.
+    pub fn new(limits: Limits) -> Checker {
+        let identities = Identities::new(limits);
+        Checker {
+            header: None,
+            identities,
+            rollups: 0,
+            events: 0,
+            rows_digest: 0,
+            last: Vec::new(),
+            rows: 0,
+            is_over: false,
+        }
+    }
+
+    /// Reads the next chunk and returns its rows: suffixes and values.
+    pub fn read(&mut self, chunk: &[u8]) -> Result<Vec<Row>, Error> {
+        self.read_chunk(chunk).map_err(Error::Snapshot)
+    }
+
+    /// Reads the next part of a captured state of this node; false after the last.
+    pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
+        // Rollups need not be encoded and decoded again to be counted.
+        if let Some(page) = capture.next_rollups()? {
+            page.iter().for_each(|((app, hour), stored)| self.count(&keys::rollup(app, *hour), stored));
+            return Ok(true);
+        }
+        let chunk = capture.next_chunk()?;
+        chunk.as_deref().map(|chunk| self.read(chunk)).transpose().map(|rows| rows.is_some())
+    }
+
+    fn read_chunk(&mut self, chunk: &[u8]) -> Result<Vec<Row>, String> {
+        let text = |error: hourmark_model::format::Error| error.to_string();
+        let mut reader = codec::open("snapshot chunk", VERSION, chunk).map_err(text)?;
+        let mut rows = Vec::new();
+        match (reader.byte().map_err(text)?, &self.header) {
+            _ if self.is_over => return Err("there is a chunk behind the end".to_owned()),
+            (TYPE_HEADER, None) => {
+                self.header = Some(StateSummary::decode_any(reader.bytes().map_err(text)?).map_err(text)?);
+            }
+            (TYPE_ROWS, Some(_)) => {
+                for _ in 0..reader.length().map_err(text)? {
+                    let (suffix, value) = (reader.bytes().map_err(text)?, reader.bytes().map_err(text)?);
+                    self.read_row(suffix, value)?;
+                    rows.push((suffix.to_vec(), value.to_vec()));
+                }
+            }
+            (TYPE_END, Some(_)) => {
+                self.is_over = true;
+                let said = reader.varint().map_err(text)?;
+                if said != self.rows {
+                    return Err(format!("it has {} rows of {said}", self.rows));
+                }
+            }
+            (other, _) => return Err(format!("a chunk of type {other} is out of place")),
+        }
+        reader.end().map_err(text)?;
+        Ok(rows)
+    }
+
+    fn read_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), String> {
+        self.rows += 1;
+        match keys::kind(suffix) {
+            Some(RowKind::Rollup) => {
+                keys::split_rollup(suffix).ok_or("the key of a rollup is malformed")?;
+                self.follows(suffix)?;
+                let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
+                self.count(suffix, &stored);
+                Ok(())
+            }
+            Some(RowKind::Quarantined) => {
+                let (offset, _) =
+                    keys::split_quarantined(suffix).ok_or("the key of a quarantined entry is malformed")?;
+                self.follows(suffix)?;
+                let consumed = self.header.as_ref().and_then(|(summary, _)| summary.offset());
+                if Some(offset) > consumed.map(|consumed| consumed.0) {
+                    return Err(format!("entry {offset} is quarantined behind its end"));
+                }
+                self.rows_digest ^= row_hash(suffix, value);
+                Ok(())
+            }
+            _ => window_row(&mut self.identities, suffix, value),
+        }
+    }
+
+    fn count(&mut self, suffix: &[u8], stored: &StoredRollup) {
+        self.rollups += 1;
+        self.events += u128::from(stored.rollup.count());
+        self.rows_digest ^= rollup_hash(suffix, stored);
+    }
+
+    /// Refuses a row that is repeated or out of order. A repeated one would be counted twice, but stored once.
+    fn follows(&mut self, suffix: &[u8]) -> Result<(), String> {
+        if suffix <= &self.last[..] {
+            return Err("its rows are out of order".to_owned());
+        }
+        self.last.clear();
+        self.last.extend_from_slice(suffix);
+        Ok(())
+    }
+
+    /// Checks counts and digests after the last chunk. Returns the state without its rollups.
+    pub fn finish(mut self) -> Result<(StateSummary, Identities), Error> {
+        let summary = self.header.take().filter(|_| self.is_over);
+        let (mut summary, has_digest) = summary.ok_or_else(|| Error::Snapshot("it ends too early".to_owned()))?;
+        if !has_digest {
+            summary.rows_digest = self.rows_digest;
+        }
+        let found = StateSummary {
+            rollups: self.rollups,
+            rows_digest: self.rows_digest,
+            identities_digest: self.identities.digest(),
+            ..summary.clone()
+        };
+        if found != summary {
+            let (found, said) = (found.digest(), summary.digest());
+            return Err(Error::Snapshot(format!("its rows give {found:?} where it says {said:?}")));
+        }
+        let (counted, erased) = (summary.tally.counted, summary.erasures.events);
+        if self.events + u128::from(erased) != u128::from(counted) {
+            return Err(Error::Snapshot(format!(
+                "of {counted} events it has {}, and {erased} are erased",
+                self.events
+            )));
+        }
+        self.identities.clock_ms = summary.clock_ms;
+        self.identities.producers.take_dirty();
+        self.identities.edges.take_dirty();
+        Ok((summary, self.identities))
+    }
+}
+
+impl PartitionState {
+    /// Replaces the state by a snapshot, which must be at the position of `durable`. After an error the old state is still there.
+    pub(crate) async fn install_snapshot(
+        &self,
+        durable: Durable,
+        mut chunks: Box<dyn SnapshotChunks>,
+    ) -> Result<(), Error> {
+        let shared = &self.shared;
+        let exclusive = Arc::clone(&shared.writing).lock_owned().await;
+        let (old, limits) = {
+            let inner = shared.lock();
+            (inner.generation, inner.identities_at_consumed.limits().clone())
+        };
+        let generation = old + 1;
+        // Rows that an interrupted installation left there must not become part of this one.
+        let losses = shared.rows.losses();
+        let clearing = Arc::clone(shared);
+        shared.environment.tasks.blocking(move || clearing.clear(generation..generation + 1)).await?;
+        let mut checker = Checker::new(limits);
+        while let Some(chunk) = chunks.next().await? {
+            let rows = checker.read(&chunk)?;
+            let writer = Arc::clone(shared);
+            shared.environment.tasks.blocking(move || writer.put_rows(generation, rows)).await?;
+        }
+        let (summary, identities) = checker.finish()?;
+        if summary.consumed != durable.position {
+            let what = format!("it is at {:?}, announced at {:?}", summary.consumed, durable.position);
+            return Err(Error::Snapshot(what));
+        }
+        // From here on the new generation counts, first on disk, then in memory.
+        let summary = StateSummary { membership: durable.membership, ..summary };
+        let (writer, state) = (Arc::clone(shared), summary.encode());
+        shared.environment.tasks.blocking(move || writer.make_current(generation, state, losses)).await?;
+        shared.replace(generation, summary, identities);
+        drop(exclusive);
+        shared.environment.tasks.spawn("old rollups", self.clone().remove_old_generations());
+        Ok(())
+    }
+
+    /// Removes rows of other generations, a few at a time so that write-outs need not wait long. The rows of a damaged generation
+    /// are kept until something of the new one is durable: until then they may be the only copy.
+    pub(crate) async fn remove_old_generations(self) {
+        self.shared.remove_old().await;
+        if self.shared.damaged_generation.is_some() {
+            let (waiting, mut durable) = (Arc::downgrade(&self.shared), self.shared.durable.subscribe());
+            drop(self);
+            // An error means that the partition was closed.
+            let is_durable = durable.wait_for(Option::is_some).await.is_ok();
+            if let Some(shared) = waiting.upgrade().filter(|_| is_durable) {
+                shared.remove_old().await;
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Removes all rows of some generations.
+    fn clear(&self, generations: std::ops::Range<u32>) -> Result<(), Error> {
+        let from = keys::prefix(self.id, generations.start).to_vec();
+        let to = keys::prefix(self.id, generations.end).to_vec();
+        while remove_some(&*self.rows, &from, &to)? > 0 {}
+        Ok(())
+    }
+
+    /// Writes checked rows of a snapshot into a generation that does not count yet.
+    fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>) -> Result<(), Error> {
+        let mut batch = RowBatch::default();
+        let mut rollups: Vec<(&str, Hour, StoredRollup)> = Vec::new();
+        for (suffix, value) in &rows {
+            match keys::split_rollup(suffix) {
+                Some((app, hour)) => rollups.push((app, hour, StoredRollup::decode(value).expect("it was checked"))),
+                None => batch.put(self.key(generation, suffix), value.clone()),
+            }
+        }
+        let mut packing = Packing { blocks: self.blocks(generation), running: None, batch: &mut batch };
+        for of_app in rollups.chunk_by(|one, next| one.0 == next.0) {
+            let hours: Vec<_> = of_app.iter().map(|(_, hour, stored)| (*hour, stored)).collect();
+            packing.replace(&AppId::new(of_app[0].0).expect("it was checked"), &[], &hours)?;
+        }
+        if !batch.is_empty() {
+            // Applied in one step, which needs no redo file: after a crash the generation is discarded anyway.
+            batch.make_indivisible();
+            self.rows.apply(batch)?;
+        }
+        Ok(())
+    }
+
+    /// Makes a generation the current one; durable on return. `losses`: [`RowStore::losses`] from before its first row was
+    /// written, so that it fails if a full disk has lost any.
+    fn make_current(&self, generation: keys::Generation, state: Vec<u8>, losses: u64) -> Result<(), Error> {
+        flush_since(&*self.rows, losses)?;
+        let mut batch = RowBatch::default();
+        batch.put(self.key(generation, &keys::state()), state);
+        batch.put(keys::current(self.id), encode_current(generation));
+        let made = self.rows.apply(batch).and_then(|()| flush_since(&*self.rows, losses));
+        made.map_err(|error| {
+            // Which generation counts is unknown until the next start. Another attempt might remove the rows of the one that
+            // does.
+            self.environment.tasks.fail(format!("partition {}: a snapshot may be installed or not: {error}", self.id));
+            Error::Rows(io::Error::other(error))
+        })
+    }
+
+    /// Replaces the state in memory by the installed one.
+    fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities) {
+        let mut recent = self.lock_recent();
+        let mut inner = self.lock();
+        assert!(generation > inner.generation, "generation {generation} replaces {}", inner.generation);
+        inner.generation = generation;
+        inner.identities_at_applied = identities.untracked();
+        inner.identities_at_consumed = identities;
+        inner.durable = summary.durable();
+        inner.summary = summary;
+        inner.tail = Tail::default();
+        inner.tombstones.0.clear();
+        recent.clear();
+        inner.recent_dirty = recent.dirty();
+        inner.epoch += 1;
+        inner.snapshots.clear();
+        inner.behind_since = None;
+        inner.consumed_bytes = inner.applied_bytes;
+        inner.durable_bytes = inner.applied_bytes;
+        let (consumed, durable) = (inner.summary.reached(), inner.durable.position);
+        drop(inner);
+        drop(recent);
+        let offset = durable.map(|position| position.offset.0);
+        tracing::info!(partition = self.id.0, offset, "snapshot installed");
+        history::record(Observation::SnapshotInstalled {
+            group: self.id.into(),
+            durable: durable.map(|position| position.offset),
+        });
+        self.consumed.send_replace(consumed);
+        self.durable.send_replace(durable);
+    }
+
+    /// Removes old rows until there are none, or it fails.
+    async fn remove_old(self: &Arc<Self>) {
+        loop {
+            let exclusive = Arc::clone(&self.writing).lock_owned().await;
+            let cleaner = Arc::clone(self);
+            let removed = self.environment.tasks.blocking(move || cleaner.remove_some_old()).await;
+            drop(exclusive);
+            match removed {
+                Ok(0) => return,
+                Ok(_) => {}
+                Err(error) => {
+                    // They only take space. The next start tries again.
+                    tracing::warn!(partition = %self.id, %error, "old rollups were not removed");
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Removes some rows of generations that are no longer needed. Returns how many; zero if there are none.
+    fn remove_some_old(&self) -> Result<usize, Error> {
+        let kept = {
+            let inner = self.lock();
+            if inner.condition == Condition::Closed {
+                return Ok(0);
+            }
+            let damaged_generation = self.damaged_generation.filter(|_| inner.durable.position.is_none());
+            if damaged_generation == Some(0) {
+                // It is unknown which generation was damaged, so all are kept.
+                return Ok(0);
+            }
+            BTreeSet::from_iter(damaged_generation.into_iter().chain([inner.generation]))
+        };
+        let mut from = keys::prefix(self.id, 1).to_vec();
+        for generation in kept {
+            let removed = remove_some(&*self.rows, &from, &keys::prefix(self.id, generation))?;
+            if removed > 0 {
+                return Ok(removed);
+            }
+            from = keys::generation_end(self.id, generation);
+        }
+        remove_some(&*self.rows, &from, &keys::partition_end(self.id))
+    }
+}
+
+/// Removes the first [`REMOVE_ROWS`] rows of a range. Returns how many there were.
+pub(crate) fn remove_some(rows: &dyn RowStore, from: &[u8], to: &[u8]) -> Result<usize, Error> {
+    let found = rows.scan(from, to, REMOVE_ROWS)?;
+    let mut batch = RowBatch::default();
+    for (key, _) in found {
+        batch.remove(key);
+    }
+    let removed = batch.len();
+    if removed > 0 {
+        // An erasure that is in a snapshot, or comes after the replica has gone, would not reach their bytes.
+        remains::note(&mut batch);
+        rows.apply(batch)?;
+    }
+    Ok(removed)
+}

@@ -1,0 +1,330 @@
+//! Streams a partition's whole state to another replica, as of one moment, while this replica continues to apply and write out.
+//!
+//! A snapshot is a sequence of chunks. Each is a sealed layout (version 1, CRC32C) that begins with its type:
+//!
+//! | type | then |
+//! |---|---|
+//! | 0 header, the first chunk | the state's row ([`crate::state::summary`]; length, bytes) |
+//! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
+//! | 2 end, the last chunk | number of rows in all (varint) |
+//!
+//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), rollups, quarantined
+//! entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
+//! own here: how a replica keeps them in blocks is its own matter.
+//!
+//! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a write-out
+//! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
+
+pub mod install;
+pub mod overlay;
+
+use super::blocks::AppHour;
+use super::error::{Error, damaged};
+use super::rows::Row;
+use super::state::{Condition, PartitionState, Shared};
+use crate::dedup::sequence_windows::{Owner, SequenceWindow, Slot};
+use crate::dedup::{EdgeSlot, ProducerSlot};
+use crate::delete::tombstones::Tombstones;
+use crate::rows::keys;
+use crate::rows::keys::{Generation, RowKind};
+use crate::state::quarantine;
+use crate::state::summary::StateSummary;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::environment::lock;
+use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
+use hourmark_model::format::codec::{put_bytes, put_varint};
+use hourmark_model::format::{StoredRollup, codec};
+use overlay::Overlay;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// Version of a chunk's layout.
+pub(crate) const VERSION: u8 = 1;
+pub(crate) const TYPE_HEADER: u8 = 0;
+pub(crate) const TYPE_ROWS: u8 = 1;
+pub(crate) const TYPE_END: u8 = 2;
+
+/// Bytes of a chunk besides its rows (version, checksum, type, number of rows), rounded up.
+const CHUNK_OVERHEAD_BYTES: usize = 32;
+
+/// Rows that are read from the store at a time.
+const PAGE_ROWS: usize = 256;
+
+/// A state that was captured, and how much of it has been sent.
+pub struct Capture {
+    shared: Arc<Shared>,
+    generation: Generation,
+    summary: StateSummary,
+    overlay: Arc<Mutex<Overlay>>,
+    producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
+    edges: BTreeMap<Owner, Arc<SequenceWindow<EdgeSlot>>>,
+    /// Rows of quarantined entries that may not be in the row store.
+    quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Their offsets. The row store may have them as they were before an erasure.
+    unwritten_entries: BTreeSet<u64>,
+    quarantine_changes: usize,
+    tombstones: Tombstones,
+    /// What to read next.
+    stage: Stage,
+    /// Rows that were read and not sent yet.
+    pending: VecDeque<Row>,
+    rows_sent: u64,
+}
+
+/// What is read next. The suffix is where the next page begins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Stage {
+    Header,
+    Producers,
+    Edges,
+    Rollups,
+    Quarantined(Vec<u8>),
+    End,
+    Over,
+}
+
+impl PartitionState {
+    /// Captures the state as of `consumed`. Fails if the state is broken or closed.
+    pub(crate) fn capture(&self) -> Result<Capture, Error> {
+        let _long_hold = self.shared.begin_long_hold();
+        let recent = self.shared.lock_recent();
+        let unwritten = recent.unwritten();
+        let mut inner = self.shared.lock();
+        match inner.condition {
+            Condition::Sound if !inner.is_changing => {}
+            Condition::Sound | Condition::Broken => {
+                return Err(self.shared.broken("applying an entry to it failed".to_owned()));
+            }
+            Condition::Closed => return Err(Error::Closed),
+        }
+        // From now on write-outs keep old values here.
+        let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.apps)));
+        inner.snapshots.retain(|overlay| overlay.strong_count() > 0);
+        inner.snapshots.push(Arc::downgrade(&overlay));
+        Ok(Capture {
+            shared: Arc::clone(&self.shared),
+            generation: inner.generation,
+            summary: inner.summary.clone(),
+            overlay,
+            producers: inner.identities_at_consumed.producers.owners().clone(),
+            edges: inner.identities_at_consumed.edges.owners().clone(),
+            quarantined: unwritten.quarantined.iter().flat_map(quarantine::rows).collect(),
+            unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
+            quarantine_changes: inner.quarantine_changes,
+            tombstones: inner.tombstones.clone(),
+            stage: Stage::Header,
+            pending: VecDeque::new(),
+            rows_sent: 0,
+        })
+    }
+}
+
+impl Capture {
+    /// The head of the captured state.
+    pub fn summary(&self) -> &StateSummary {
+        &self.summary
+    }
+
+    /// The generation whose rows it reads.
+    pub fn generation(&self) -> Generation {
+        self.generation
+    }
+
+    /// The snapshot in the form that the log sends.
+    pub fn into_snapshot(self) -> Snapshot {
+        Snapshot { durable: self.summary.durable(), chunks: Box::new(Chunks(Some(self))) }
+    }
+
+    /// The next chunk, `None` after the last. Blocks.
+    pub fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        if self.stage == Stage::Header {
+            self.stage = Stage::Producers;
+            return Ok(Some(header_chunk(&self.summary)));
+        }
+        let mut rows = Vec::new();
+        let mut bytes = CHUNK_OVERHEAD_BYTES;
+        loop {
+            // Fills the chunk. A row that no longer fits goes into the next one.
+            while let Some((suffix, value)) = self.pending.pop_front() {
+                let row_bytes = suffix.len() + value.len() + 10;
+                if bytes + row_bytes > SNAPSHOT_CHUNK_BYTES_MAX {
+                    assert!(!rows.is_empty(), "a row of {row_bytes} bytes does not fit a chunk");
+                    self.pending.push_front((suffix, value));
+                    return Ok(Some(rows_chunk(&rows)));
+                }
+                bytes += row_bytes;
+                self.rows_sent += 1;
+                rows.push((suffix, value));
+            }
+            match self.stage {
+                Stage::End | Stage::Over if !rows.is_empty() => return Ok(Some(rows_chunk(&rows))),
+                Stage::End => {
+                    self.stage = Stage::Over;
+                    return Ok(Some(end_chunk(self.rows_sent)));
+                }
+                Stage::Over => return Ok(None),
+                _ => self.read_on()?,
+            }
+        }
+    }
+
+    /// The next rollups, `None` after the last. Those that are taken here are in no chunk. Blocks.
+    pub fn next_rollups(&mut self) -> Result<Option<Vec<(AppHour, StoredRollup)>>, Error> {
+        if self.lock_overlay().is_over() {
+            return Ok(None);
+        }
+        let taken = self.lock_overlay().taken();
+        let page = self.shared.blocks(self.generation).page(taken);
+        self.check_current()?;
+        let page = page.inspect_err(|error| self.shared.report(self.generation, error))?;
+        let mut page = self.lock_overlay().take_page(page);
+        page.retain(|((app, hour), stored)| !self.tombstones.hide(app, *hour, stored));
+        Ok(Some(page))
+    }
+
+    /// Bytes of the old values that write-outs had to keep for it.
+    pub fn kept_bytes(&self) -> usize {
+        self.lock_overlay().kept_bytes()
+    }
+
+    /// An error if rows of its generation may have been removed.
+    fn check_current(&self) -> Result<(), Error> {
+        let inner = self.shared.lock();
+        match inner.condition {
+            Condition::Closed => Err(Error::Closed),
+            _ if inner.generation != self.generation => Err(Error::Replaced),
+            _ if inner.quarantine_changes != self.quarantine_changes => Err(Error::Busy),
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads the next rows into `pending`, and goes to the next stage after the last ones.
+    fn read_on(&mut self) -> Result<(), Error> {
+        let (rows, next) = match self.stage.clone() {
+            Stage::Producers => match self.producers.pop_first() {
+                Some((owner, window)) => (window_rows(&owner, &window, PRODUCER_KINDS), Stage::Producers),
+                None => (Vec::new(), Stage::Edges),
+            },
+            Stage::Edges => match self.edges.pop_first() {
+                Some((owner, window)) => (window_rows(&owner, &window, EDGE_KINDS), Stage::Edges),
+                None => (Vec::new(), Stage::Rollups),
+            },
+            Stage::Rollups => match self.next_rollups()? {
+                Some(page) => {
+                    let rows =
+                        page.iter().map(|((app, hour), stored)| (keys::rollup(app, *hour), stored.encode().into()));
+                    (rows.collect(), Stage::Rollups)
+                }
+                None => (Vec::new(), Stage::Quarantined(vec![RowKind::Quarantined as u8])),
+            },
+            Stage::Quarantined(from) => {
+                let (page, end) = self.page(&from, RowKind::Quarantined)?;
+                let is_last = end == kind_end(RowKind::Quarantined);
+                (self.quarantined_page(page, &end), if is_last { Stage::End } else { Stage::Quarantined(end) })
+            }
+            Stage::Header | Stage::End | Stage::Over => (Vec::new(), Stage::Over),
+        };
+        self.pending.extend(rows);
+        self.stage = next;
+        Ok(())
+    }
+
+    /// A page of the row store from a suffix on, and the suffix at which the next page begins.
+    fn page(&self, from: &[u8], kind: RowKind) -> Result<(Vec<Row>, Vec<u8>), Error> {
+        let end = kind_end(kind);
+        let (from, to) = (self.shared.key(self.generation, from), self.shared.key(self.generation, &end));
+        let page = self.shared.rows.scan(&from, &to, PAGE_ROWS)?;
+        self.check_current()?;
+        let mut rows = Vec::with_capacity(page.len());
+        for (key, value) in page {
+            let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(self.shared.id, &key, "key"))?;
+            rows.push((suffix.to_vec(), value));
+        }
+        let next = match rows.last() {
+            Some((last, _)) if rows.len() == PAGE_ROWS => [last, &[0][..]].concat(),
+            _ => end,
+        };
+        Ok((rows, next))
+    }
+
+    /// Completes a page of quarantined entries with those in memory, and leaves out entries after the captured `consumed`. They
+    /// change so seldom that they have no overlay.
+    fn quarantined_page(&mut self, page: Vec<Row>, end: &[u8]) -> Vec<Row> {
+        let consumed = self.summary.offset().map(|offset| offset.0);
+        let later = self.quarantined.split_off(end);
+        let mut rows = std::mem::replace(&mut self.quarantined, later);
+        let is_unwritten = |(offset, _)| self.unwritten_entries.contains(&offset);
+        rows.extend(page.into_iter().filter(|(suffix, _)| !keys::split_quarantined(suffix).is_some_and(is_unwritten)));
+        rows.into_iter()
+            .filter(|(suffix, _)| keys::split_quarantined(suffix).map(|(offset, _)| offset) <= consumed)
+            .collect()
+    }
+
+    fn lock_overlay(&self) -> MutexGuard<'_, Overlay> {
+        lock(&self.overlay)
+    }
+}
+
+/// The chunks of a capture. `None` after an error.
+struct Chunks(Option<Capture>);
+
+#[async_trait]
+impl SnapshotChunks for Chunks {
+    async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has failed before"))?;
+        let tasks = capture.shared.environment.tasks.clone();
+        let (capture, chunk) = tasks
+            .blocking(move || {
+                let chunk = capture.next_chunk();
+                (capture, chunk)
+            })
+            .await;
+        let chunk = chunk?;
+        self.0 = Some(capture);
+        Ok(chunk)
+    }
+}
+
+const PRODUCER_KINDS: [RowKind; 2] = [RowKind::ProducerHead, RowKind::ProducerChunk];
+const EDGE_KINDS: [RowKind; 2] = [RowKind::EdgeHead, RowKind::EdgeChunk];
+
+/// The rows of a window, its head first.
+fn window_rows<T: Slot>(owner: &Owner, window: &SequenceWindow<T>, [head, chunk]: [RowKind; 2]) -> Vec<Row> {
+    let mut rows = vec![(keys::head(head, owner), window.encode_head())];
+    rows.extend(window.chunks().map(|(number, slots)| (keys::chunk(chunk, owner, number), slots.encode())));
+    rows
+}
+
+/// The first suffix after all rows of a kind.
+fn kind_end(kind: RowKind) -> Vec<u8> {
+    vec![kind as u8 + 1]
+}
+
+fn header_chunk(summary: &StateSummary) -> Bytes {
+    let mut out = codec::begin(VERSION);
+    out.push(TYPE_HEADER);
+    put_bytes(&mut out, &summary.encode());
+    codec::seal(out)
+}
+
+fn rows_chunk(rows: &[Row]) -> Bytes {
+    let mut out = codec::begin(VERSION);
+    out.push(TYPE_ROWS);
+    put_varint(&mut out, rows.len() as u128);
+    for (suffix, value) in rows {
+        put_bytes(&mut out, suffix);
+        put_bytes(&mut out, value);
+    }
+    let sealed = codec::seal(out);
+    assert!(sealed.len() <= SNAPSHOT_CHUNK_BYTES_MAX, "a chunk of {} bytes", sealed.len());
+    sealed
+}
+
+fn end_chunk(rows: u64) -> Bytes {
+    let mut out = codec::begin(VERSION);
+    out.push(TYPE_END);
+    put_varint(&mut out, u128::from(rows));
+    codec::seal(out)
+}

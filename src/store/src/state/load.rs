@@ -1,0 +1,193 @@
+//! Reads a partition's state, all but the rollups, from its rows, and checks that it is consistent.
+
+use super::recent_row::rollup_hash;
+use super::summary::{StateSummary, row_hash};
+use crate::blocks::Blocks;
+use crate::dedup::sequence_windows::{Chunk, SequenceWindow, SequenceWindows, Slot};
+use crate::dedup::{Identities, Limits};
+use crate::delete::tombstones::{Tombstone, Tombstones};
+use crate::error::{Error, damaged};
+use crate::rows::keys::{Generation, RowKind};
+use crate::rows::{Row, RowStore, keys, prefix_end};
+use cluster_base::PartitionId;
+use hourmark_model::format::codec;
+
+/// Rows that are read at a time.
+const PAGE_ROWS: usize = 1024;
+
+/// Version 2 has the same fields as 1, and says that the rows may be blocks of several hours. A build that knows no blocks reads
+/// this row first, and so leaves the store alone instead of taking it for damaged.
+const CURRENT_VERSION: u8 = 2;
+
+/// A partition's state without its rollups.
+pub struct Loaded {
+    /// The generation that counts.
+    pub generation: Generation,
+    /// The head of the state.
+    pub summary: StateSummary,
+    /// What is remembered of producers and edges as of `consumed`.
+    pub identities: Identities,
+    /// What hides erased rollups.
+    pub tombstones: Tombstones,
+    /// The state's row has an older layout, so the state has to be written out again.
+    pub is_outdated: bool,
+}
+
+/// The current generation, if there is one.
+pub fn current(id: PartitionId, rows: &dyn RowStore) -> Result<Option<Generation>, Error> {
+    let current = rows.get(&keys::current(id))?;
+    current.map(|current| decode_current(&current)).transpose().map_err(|error| unreadable(id, &[0], error))
+}
+
+/// The empty state, in a generation after `current` and after all that have rows: if a crash interrupted the removal of a
+/// replica, some of its rows are still there.
+pub fn empty(id: PartitionId, rows: &dyn RowStore, current: Generation, limits: Limits) -> Result<Loaded, Error> {
+    if current > 0 {
+        // After a power cut, rows could come back whose removal is not durable.
+        rows.flush()?;
+    }
+    let last = rows.last(&keys::current(id), &keys::partition_end(id))?;
+    let last = last.and_then(|(key, _)| keys::split(&key).map(|(left, _)| left)).unwrap_or_default();
+    let (summary, identities) = (StateSummary::default(), Identities::new(limits));
+    Ok(Loaded {
+        generation: current.max(last) + 1,
+        summary,
+        identities,
+        tombstones: Tombstones::default(),
+        is_outdated: false,
+    })
+}
+
+/// Reads the state of the current generation; the [`empty`] state if there is none.
+pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result<Loaded, Error> {
+    let Some(generation) = current(id, rows)? else { return empty(id, rows, 0, limits) };
+    let mut identities = Identities::new(limits);
+    let state = rows.get(&keys::key(id, generation, &keys::state()))?;
+    let state = state.ok_or_else(|| damaged(id, &keys::state(), "it is missing"))?;
+    let (mut summary, has_digest) =
+        StateSummary::decode_any(&state).map_err(|error| unreadable(id, &keys::state(), error))?;
+    if !has_digest {
+        summary.rows_digest = rows_digest(id, generation, rows)?;
+    }
+    for kind in [RowKind::ProducerHead, RowKind::ProducerChunk, RowKind::EdgeHead, RowKind::EdgeChunk] {
+        let prefix = keys::key(id, generation, &[kind as u8]);
+        for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+            let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
+            window_row(&mut identities, suffix, &value).map_err(|error| damaged(id, suffix, error))
+        })?;
+    }
+    identities.clock_ms = summary.clock_ms;
+    if identities.digest() != summary.identities_digest {
+        return Err(damaged(id, &[RowKind::ProducerHead as u8], "the identities do not fit the state"));
+    }
+    // Loading marked all of it as changed, but it is what the rows say.
+    identities.producers.take_dirty();
+    identities.edges.take_dirty();
+    let (prefix, mut tombstones) = (keys::key(id, generation, &[RowKind::Tombstone as u8]), Tombstones::default());
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        tombstones.0.push(Tombstone::decode(&value).map_err(|error| damaged(id, &key, error))?.into());
+        Ok(())
+    })?;
+    Ok(Loaded { generation, summary, identities, tombstones, is_outdated: !has_digest })
+}
+
+/// The digest of all rollups and quarantined entries, computed from their rows.
+fn rows_digest(id: PartitionId, generation: Generation, rows: &dyn RowStore) -> Result<u64, Error> {
+    let (blocks, mut digest) = (Blocks { rows, partition: id, generation }, 0);
+    let mut page = blocks.page(None)?;
+    while let Some((last, _)) = page.last() {
+        page.iter().for_each(|((app, hour), stored)| digest ^= rollup_hash(&keys::rollup(app, *hour), stored));
+        page = blocks.page(Some(last.clone()))?;
+    }
+    let prefix = keys::key(id, generation, &[RowKind::Quarantined as u8]);
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        let (_, suffix) = keys::split(&key).ok_or_else(|| damaged(id, &key, "key"))?;
+        digest ^= row_hash(suffix, &value);
+        Ok(())
+    })?;
+    Ok(digest)
+}
+
+/// Adds one row of a window to its table. The head of a window must come before its chunks.
+pub fn window_row(identities: &mut Identities, suffix: &[u8], value: &[u8]) -> Result<(), String> {
+    match keys::kind(suffix) {
+        Some(RowKind::ProducerHead) => head(&mut identities.producers, &suffix[1..], value),
+        Some(RowKind::ProducerChunk) => chunk(&mut identities.producers, suffix, value),
+        Some(RowKind::EdgeHead) => head(&mut identities.edges, &suffix[1..], value),
+        Some(RowKind::EdgeChunk) => chunk(&mut identities.edges, suffix, value),
+        _ => Err("it is no row of a window".to_owned()),
+    }
+}
+
+fn head<T: Slot>(windows: &mut SequenceWindows<T>, owner: &[u8], value: &[u8]) -> Result<(), String> {
+    let (floor, seen_hour) = SequenceWindow::<T>::decode_head(value).map_err(|error| error.to_string())?;
+    if windows.window(owner).is_some() {
+        return Err("it is there twice".to_owned());
+    }
+    windows.load_head(owner, floor, seen_hour);
+    Ok(())
+}
+
+fn chunk<T: Slot>(windows: &mut SequenceWindows<T>, suffix: &[u8], value: &[u8]) -> Result<(), String> {
+    let (owner, number) = keys::split_chunk(suffix).ok_or("its key is malformed")?;
+    let slots = Chunk::<T>::decode(value).map_err(|error| error.to_string())?;
+    if windows.load_chunk(owner, number, slots) { Ok(()) } else { Err("it does not fit its window".to_owned()) }
+}
+
+/// Calls `work` for all rows with `from <= key < to`, in order.
+pub fn for_each(
+    rows: &dyn RowStore,
+    from: &[u8],
+    to: &[u8],
+    mut work: impl FnMut(Row) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut from = from.to_vec();
+    loop {
+        let page = rows.scan(&from, to, PAGE_ROWS)?;
+        let is_last = page.len() < PAGE_ROWS;
+        if let Some((key, _)) = page.last() {
+            from = [key, &[0][..]].concat();
+        }
+        for row in page {
+            work(row)?;
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+/// The value of the row that names the current generation: a sealed layout (CRC32C) of its number (varint).
+pub fn encode_current(generation: Generation) -> Vec<u8> {
+    let mut out = codec::begin(CURRENT_VERSION);
+    codec::put_varint(&mut out, u128::from(generation));
+    codec::seal(out).into()
+}
+
+fn decode_current(bytes: &[u8]) -> Result<Generation, hourmark_model::format::Error> {
+    let version = if bytes.first() == Some(&1) { 1 } else { CURRENT_VERSION };
+    let mut reader = codec::open("current generation", version, bytes)?;
+    let generation = Generation::try_from(reader.varint()?).map_err(|_| reader.invalid("number"))?;
+    reader.end()?;
+    Ok(generation)
+}
+
+/// The error for a row that is read first of all: an unknown version means that a newer build has written the state.
+fn unreadable(partition: PartitionId, suffix: &[u8], source: hourmark_model::format::Error) -> Error {
+    match source {
+        hourmark_model::format::Error::Version(..) => Error::Newer { partition, source },
+        _ => damaged(partition, suffix, source),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn current_generation_layout_never_changes() {
+        hourmark_model::format::golden::check("current-generation-v2", &encode_current(300));
+        assert_eq!(decode_current(&encode_current(300)), Ok(300));
+        assert_eq!(decode_current(&hourmark_model::format::golden::read("current-generation-v1")), Ok(300));
+    }
+}

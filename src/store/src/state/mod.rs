@@ -1,0 +1,479 @@
+//! The state of a partition on this replica: its parts in memory and in rows, and the locks that guard them.
+//!
+//! ```text
+//!   log:   0 ─────────── durable ─────── consumed ──────────── applied
+//!                           │  rows, synced │  summary, recent,   │  tail,
+//!                           │               │  identities_at_     │  identities_at_
+//!                           │               │  consumed           │  applied
+//! ```
+//!
+//! Invariants:
+//! - `summary`, `identities_at_consumed`, and the rollups (the rows of `generation`, replaced by those in `recent`) are all as of
+//!   `consumed`.
+//! - `identities_at_applied` is `identities_at_consumed` after the entries of the tail, which has all from `consumed` to `applied`.
+//! - A write-out is one batch, as of one `consumed`.
+//! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a time. Write-outs, snapshots
+//!   and reads run at the same time.
+//! - `consumed` and `generation` change only under both locks. So neither changes while the lock of `recent` is held.
+//!
+//! The locks are mutexes. They are never held across an `.await` or while rows are written. If both are needed, that of `recent`
+//! is locked first. A checkpoint may hold it for milliseconds, so applying events never needs it, and reads that may have to wait
+//! for it ([`Shared::may_wait`]) run on a thread for blocking work.
+
+pub mod apply;
+pub mod freshness;
+pub mod load;
+pub mod quarantine;
+pub mod recent;
+pub mod recent_row;
+pub mod summary;
+pub mod tail;
+
+use super::blocks::Blocks;
+use super::error::Error;
+use super::rows::{RowStore, flush_since};
+use crate::dedup::{Identities, Limits};
+use crate::delete::tombstones::Tombstones;
+use crate::rows::damage::Damage;
+use crate::rows::keys::Generation;
+use crate::rows::{damage, keys};
+use crate::snapshot::overlay::Overlay;
+use cluster_base::environment::{Environment, lock};
+use cluster_base::{Durable, LogPosition, Offset, PartitionId};
+use freshness::Freshness;
+use hourmark_model::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
+use hourmark_model::format::{Checkpoint, Consumed, Tally};
+use recent::{Amount, Recent};
+use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
+use summary::{Digest, StateSummary};
+use tail::{EntryKind, Tail};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+/// A partition's state machine on this node. Cheap to clone.
+#[derive(Clone)]
+pub struct PartitionState {
+    pub(crate) shared: Arc<Shared>,
+}
+
+/// What all clones share.
+pub(crate) struct Shared {
+    pub id: PartitionId,
+    pub rows: Arc<dyn RowStore>,
+    pub environment: Environment,
+    pub sketch: SketchConfig,
+    /// The generation that was found damaged, and is being replaced by a new one. Zero if its number is unknown.
+    pub damaged_generation: Option<Generation>,
+    /// Rollups in memory, as of `consumed`.
+    pub recent: Mutex<Recent>,
+    pub inner: Mutex<Inner>,
+    /// How many [`LongHold`]s there are.
+    long_holds: AtomicUsize,
+    /// Locked by write-outs, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
+    /// changes the rows at a time.
+    pub writing: Arc<tokio::sync::Mutex<()>>,
+    pub consumed: watch::Sender<Consumed>,
+    pub durable: watch::Sender<Option<LogPosition>>,
+}
+
+/// Whether the state in memory may be read, written out or sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Condition {
+    /// The state is complete and may be used.
+    Sound,
+    /// Applying an entry failed, maybe after half of its changes. The node stops, and nobody may use the state.
+    Broken,
+    /// The partition was removed or opened again: the rows no longer belong to this state.
+    Closed,
+}
+
+/// While there is one, `recent` may stay locked for milliseconds: read it on a thread for blocking work.
+pub(crate) struct LongHold<'a>(&'a AtomicUsize);
+
+impl Drop for LongHold<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A partition's share of the node's memory for changed rows.
+#[derive(Clone)]
+pub(crate) struct Share {
+    pub amount: Amount,
+    /// Wakes the task that writes out.
+    pub used_up: Arc<Notify>,
+}
+
+/// What the lock of `inner` guards: everything but the rollups in memory.
+pub(crate) struct Inner {
+    pub generation: Generation,
+    /// How far the state reaches, its counters and its digests, as of `consumed`.
+    pub summary: StateSummary,
+    /// What is remembered of producers and edges as of `consumed`.
+    pub identities_at_consumed: Identities,
+    /// The same as of `applied`.
+    pub identities_at_applied: Identities,
+    pub tail: Tail,
+    /// They hide rows of the store, as of `consumed`.
+    pub tombstones: Tombstones,
+    /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
+    pub quarantine_changes: usize,
+    /// [`Recent::dirty`], to be read without its lock.
+    pub recent_dirty: Amount,
+    /// How much of that there may be; `None` until the store has said so.
+    pub share: Option<Share>,
+    /// The last batch for this partition failed. It may be in the row store in part, or be there and still get lost.
+    pub has_failed_write: bool,
+    /// The position of the last write-out or installation.
+    pub durable: Durable,
+    /// Incremented by every erasure, installation and capture for a write-out. Compared before and after reading the store: if it
+    /// has changed, the rows may be newer than what was read from memory, and both are read again.
+    pub epoch: u64,
+    /// The overlays of snapshots that are being sent.
+    pub snapshots: Vec<Weak<Mutex<Overlay>>>,
+    pub condition: Condition,
+    /// A checkpoint is being put in place, under the lock of `recent`. If that panics, this stays set, and nobody may use the state.
+    pub is_changing: bool,
+    /// The age of local answers.
+    pub freshness: Freshness,
+    /// When `consumed` first moved after the last write-out; `None` if it has not.
+    pub behind_since: Option<Instant>,
+    /// Bytes of all entries that were applied here, those that are consumed, and those that are durable. Only their differences
+    /// matter.
+    pub applied_bytes: u64,
+    pub consumed_bytes: u64,
+    pub durable_bytes: u64,
+}
+
+/// The digest of a replica, and what became of the events of its log: `events` = `tally.counted` + `tally.duplicate` +
+/// `tally.quarantined` + `pending`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Account {
+    /// The digest of the state as of `consumed`.
+    pub digest: Digest,
+    /// Events of the log up to `applied`.
+    pub events: u64,
+    /// What became of those up to `consumed`.
+    pub tally: Tally,
+    /// Events after `consumed`.
+    pub pending: u64,
+    /// Counted events that were erased or have expired.
+    pub erased: u64,
+}
+
+/// Figures of a replica, for status and metrics.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Figures {
+    /// The newest offset in the stored rollups.
+    pub consumed: Option<Offset>,
+    /// The newest offset that survives a power cut.
+    pub durable: Option<Offset>,
+    /// The newest offset applied.
+    pub applied: Option<Offset>,
+    /// Events applied and not in the stored rollups yet.
+    pub lag_events: u64,
+    /// How long the oldest of them has been waiting.
+    pub lag: Duration,
+    /// Rows that changed since the last write-out.
+    pub dirty_rows: usize,
+    /// Bytes of the log that cannot be purged before the next write-out.
+    pub log_bytes: u64,
+    /// How many rollups there are.
+    pub rollups: u64,
+    /// Entries that were set aside.
+    pub quarantined_entries: u64,
+}
+
+impl PartitionState {
+    /// Opens the state as of the last durable write-out, or an empty one if the rows were found damaged before. Blocks.
+    pub(crate) fn open(
+        id: PartitionId,
+        rows: Arc<dyn RowStore>,
+        environment: Environment,
+        sketch: SketchConfig,
+        limits: Limits,
+    ) -> Result<PartitionState, Error> {
+        // Which generation counts, and was it found damaged? Zero if the row that names it is damaged itself.
+        let current = match load::current(id, &*rows) {
+            Err(Error::Damaged { .. }) => Some(0),
+            current => current?,
+        };
+        damage::forget_old(&environment, id, current.unwrap_or_default())?;
+        let damage = Damage::of_rows(&environment, id, current.unwrap_or_default());
+        let damaged_generation = if damage.is_known()? { current } else { None };
+        let loaded = if let Some(damaged_generation) = damaged_generation {
+            tracing::error!(
+                partition = id.0,
+                "stored rollups were found damaged before; they are rebuilt from the log and from peers"
+            );
+            load::empty(id, &*rows, damaged_generation, limits)
+        } else {
+            load::partition(id, &*rows, limits)
+        };
+        let loaded = loaded.inspect_err(|error| damage.report(error))?;
+        let durable = loaded.summary.durable();
+        let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
+        // All that the rows say of their age.
+        let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
+        let inner = Inner {
+            generation: loaded.generation,
+            identities_at_applied: loaded.identities.untracked(),
+            identities_at_consumed: loaded.identities,
+            summary: loaded.summary,
+            tail: Tail::default(),
+            tombstones: loaded.tombstones,
+            quarantine_changes: 0,
+            recent_dirty: Amount::default(),
+            share: None,
+            has_failed_write: false,
+            durable,
+            epoch: 0,
+            snapshots: Vec::new(),
+            condition: Condition::Sound,
+            is_changing: false,
+            freshness: Freshness::new(age),
+            behind_since: loaded.is_outdated.then(Instant::now),
+            applied_bytes: 0,
+            consumed_bytes: 0,
+            durable_bytes: 0,
+        };
+        let shared = Shared {
+            id,
+            rows,
+            environment,
+            sketch,
+            damaged_generation,
+            recent: Mutex::default(),
+            inner: Mutex::new(inner),
+            long_holds: AtomicUsize::new(0),
+            writing: Arc::default(),
+            consumed: watch::channel(consumed).0,
+            durable: watch::channel(durable_position).0,
+        };
+        Ok(PartitionState { shared: Arc::new(shared) })
+    }
+
+    /// Which partition it is.
+    pub fn id(&self) -> PartitionId {
+        self.shared.id
+    }
+
+    /// Notes that nothing after `committed` was acked `at` a moment, which local answers tell their age by.
+    pub fn note_committed(&self, at: Instant, committed: Offset) {
+        let mut inner = self.shared.lock();
+        let is_complete = inner.tail.events() == 0 && !inner.tail.has_commands();
+        let complete = if is_complete { inner.applied() } else { inner.summary.offset() };
+        inner.freshness.note(at, committed, complete);
+    }
+
+    /// How far applied checkpoints have folded the log.
+    pub fn consumed(&self) -> Consumed {
+        self.shared.lock().summary.reached()
+    }
+
+    /// Follows [`PartitionState::consumed`].
+    pub fn watch_consumed(&self) -> watch::Receiver<Consumed> {
+        self.shared.consumed.subscribe()
+    }
+
+    /// Follows the position that survives a power cut. The log may be purged up to there.
+    pub fn watch_durable(&self) -> watch::Receiver<Option<LogPosition>> {
+        self.shared.durable.subscribe()
+    }
+
+    /// The newest entry applied.
+    pub fn applied(&self) -> Option<Offset> {
+        self.shared.lock().applied()
+    }
+
+    /// Which parts of the entry at `offset` count; `None` if it is not between `consumed` and `applied`.
+    pub fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
+        let inner = self.shared.lock();
+        Some(match &inner.tail.get(offset)?.kind {
+            EntryKind::Enveloped(events) => events.acceptance.clone(),
+            EntryKind::Membership(_) | EntryKind::Other => Acceptance::Nothing,
+        })
+    }
+
+    /// Checks that a checkpoint could be applied now: that it builds on `consumed`, reaches further but not beyond `applied`, and
+    /// accounts for every event in between. To be called before proposing one, because a committed checkpoint that builds on
+    /// `consumed` but miscounts its events stops every replica.
+    pub fn check(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        let mut counts = DeltaCounts::default();
+        checkpoint.deltas.iter().for_each(|(app, hour, delta)| counts.add(app, *hour, delta));
+        let inner = self.shared.lock();
+        let consumed = inner.summary.offset().map(|offset| offset.0);
+        let is_next = checkpoint.base == consumed && consumed.is_none_or(|consumed| checkpoint.through > consumed);
+        let is_applied = inner.applied().is_some_and(|applied| checkpoint.through <= applied.0);
+        if !is_next || !is_applied {
+            let what = format!("no checkpoint from {:?} to {} fits", checkpoint.base, checkpoint.through);
+            return Err(self.shared.broken(what));
+        }
+        inner.check_tally(checkpoint, &counts).map_err(|what| self.shared.broken(what))
+    }
+
+    /// Whether a command waits to be carried out.
+    pub fn has_commands(&self) -> bool {
+        self.shared.lock().tail.has_commands()
+    }
+
+    /// The last expiry up to `consumed`.
+    pub fn expiry(&self) -> Expiry {
+        self.shared.lock().summary.erasures.expiry.clone()
+    }
+
+    /// What the command at `offset` has found; `None` before `consumed` has passed it, and after some hundred further ones.
+    pub fn outcome(&self, offset: Offset) -> Option<Erased> {
+        self.shared.lock().summary.erasures.outcomes.get(&offset.0).copied()
+    }
+
+    /// The digest of the state. Replicas with equal `consumed` have equal digests.
+    pub fn digest(&self) -> Digest {
+        self.shared.lock().summary.digest()
+    }
+
+    /// The digest, and what became of the events of the log, all as of one moment.
+    pub fn account(&self) -> Account {
+        let inner = self.shared.lock();
+        let pending = inner.tail.events();
+        let events = inner.summary.events + pending;
+        Account {
+            digest: inner.summary.digest(),
+            events,
+            tally: inner.summary.tally,
+            pending,
+            erased: inner.summary.erasures.events,
+        }
+    }
+
+    /// Figures for status and metrics.
+    pub fn figures(&self) -> Figures {
+        let inner = self.shared.lock();
+        let oldest = inner.tail.oldest_events();
+        Figures {
+            consumed: inner.summary.offset(),
+            durable: inner.durable.position.map(|position| position.offset),
+            applied: inner.applied(),
+            lag_events: inner.tail.events(),
+            lag: oldest.map_or(Duration::ZERO, |events| events.applied_at.elapsed()),
+            dirty_rows: inner.dirty_rows(),
+            log_bytes: inner.applied_bytes - inner.durable_bytes,
+            rollups: inner.summary.rollups,
+            quarantined_entries: inner.summary.quarantined_entries,
+        }
+    }
+}
+
+impl Shared {
+    pub fn lock_recent(&self) -> MutexGuard<'_, Recent> {
+        lock(&self.recent)
+    }
+
+    /// Whether a read may block for long now, because of the lock of `recent` or of the row store.
+    pub fn may_wait(&self) -> bool {
+        self.long_holds.load(Ordering::Relaxed) > 0 || self.rows.may_wait()
+    }
+
+    /// Announces that the lock of `recent` may be held for long, until the returned guard is dropped.
+    pub fn begin_long_hold(&self) -> LongHold<'_> {
+        self.long_holds.fetch_add(1, Ordering::Relaxed);
+        LongHold(&self.long_holds)
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, Inner> {
+        lock(&self.inner)
+    }
+
+    /// The whole key of a row of a generation.
+    pub fn key(&self, generation: Generation, suffix: &[u8]) -> Vec<u8> {
+        keys::key(self.id, generation, suffix)
+    }
+
+    /// The rollups of a generation in the row store.
+    pub fn blocks(&self, generation: Generation) -> Blocks<'_> {
+        Blocks { rows: &*self.rows, partition: self.id, generation }
+    }
+
+    /// What hides erased rollups among these. To be called before they are read: a tombstone goes after its rollups.
+    pub fn tombstones(&self) -> Tombstones {
+        self.lock().tombstones.clone()
+    }
+
+    /// Makes whole and durable what a failed batch has left, so that the next one can be made from the blocks that are there.
+    /// Blocks.
+    pub fn settle(&self) -> io::Result<()> {
+        if self.lock().has_failed_write {
+            let losses = self.rows.losses();
+            self.rows.finish_interrupted()?;
+            flush_since(&*self.rows, losses)?;
+            self.lock().has_failed_write = false;
+        }
+        Ok(())
+    }
+
+    pub fn broken(&self, what: String) -> Error {
+        Error::Broken { partition: self.id, what }
+    }
+
+    /// Stops the node if an error says that a row of `generation` is damaged.
+    pub fn report(&self, generation: Generation, error: &Error) {
+        Damage::of_rows(&self.environment, self.id, generation).report(error);
+    }
+}
+
+impl Inner {
+    /// The newest entry applied.
+    pub fn applied(&self) -> Option<Offset> {
+        self.tail.last().map(|last| last.position.offset).or(self.summary.offset())
+    }
+
+    /// Rows that changed since the last write-out.
+    pub fn dirty_rows(&self) -> usize {
+        self.recent_dirty.rows
+            + self.identities_at_consumed.producers.dirty()
+            + self.identities_at_consumed.edges.dirty()
+    }
+
+    /// The share of memory for changed rows, if it is used up.
+    pub fn used_up_share(&self) -> Option<&Share> {
+        self.share.as_ref().filter(|share| self.recent_dirty.reaches(share.amount))
+    }
+
+    /// Checks that a checkpoint accounts for every event of its stretch. `deltas`: what its deltas count. The error says what is
+    /// wrong.
+    pub fn check_tally(&self, checkpoint: &Checkpoint, deltas: &DeltaCounts) -> Result<(), String> {
+        let tally = self.tail.tally(checkpoint)?;
+        if tally != checkpoint.tally {
+            return Err(format!("a checkpoint says {:?} where the log holds {tally:?}", checkpoint.tally));
+        }
+        if let Some((app, hour)) = &deltas.empty {
+            return Err(format!("a checkpoint has an empty delta of {app} in {hour}"));
+        }
+        if deltas.events != tally.counted {
+            return Err(format!("a checkpoint's deltas count {} events of {}", deltas.events, tally.counted));
+        }
+        Ok(())
+    }
+}
+
+/// Counts the events in a checkpoint's deltas.
+#[derive(Debug, Default)]
+pub(crate) struct DeltaCounts {
+    /// The sum over all deltas.
+    events: u64,
+    /// A delta without events, if there is one. None may be.
+    empty: Option<(AppId, Hour)>,
+}
+
+impl DeltaCounts {
+    /// Adds a delta.
+    pub fn add(&mut self, app: &AppId, hour: Hour, delta: &Rollup) {
+        self.events += delta.count();
+        if delta.count() == 0 {
+            self.empty = Some((app.clone(), hour));
+        }
+    }
+}

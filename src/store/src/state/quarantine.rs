@@ -1,0 +1,107 @@
+//! Rows of quarantined entries: log entries that could not be folded, kept whole so that operators can inspect them.
+//!
+//! A sealed layout (version 1, CRC32C) of events (varint), reason and payload (length, bytes). It is cut into pieces of at most
+//! [`PIECE_BYTES`], each in a row of its own, because the row store is slow with large values.
+
+use super::summary::row_hash;
+use crate::rows::{Row, keys};
+use bytes::Bytes;
+use hourmark_model::domain::{Hour, Selection};
+use hourmark_model::format::codec::{put_bytes, put_varint};
+use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarantined, codec};
+
+const LAYOUT: &str = "quarantined entry";
+const VERSION: u8 = 1;
+
+/// The most bytes of a piece.
+pub const PIECE_BYTES: usize = 8 * 1024;
+
+// The pieces of the largest entry are numbered by a `u16`. Reason and head take less than one more piece.
+const _: () = assert!(ENTRY_BYTES_MAX / PIECE_BYTES + 2 < u16::MAX as usize);
+
+/// The rows of an entry, as suffixes and values.
+pub fn rows(entry: &Quarantined) -> Vec<Row> {
+    let mut out = codec::begin(VERSION);
+    put_varint(&mut out, u128::from(entry.events));
+    put_bytes(&mut out, entry.reason.as_bytes());
+    put_bytes(&mut out, &entry.payload);
+    let sealed = codec::seal(out);
+    let pieces = sealed.chunks(PIECE_BYTES).zip(0..);
+    pieces.map(|(piece, number)| (keys::quarantined(entry.offset, number), piece.to_vec())).collect()
+}
+
+/// What an entry adds to the digest.
+pub fn hash(entry: &Quarantined) -> u64 {
+    rows(entry).iter().fold(0, |hash, (suffix, value)| hash ^ row_hash(suffix, value))
+}
+
+/// The entry without the selected events, and how many these are; `None` if it has none. Bytes that cannot be read go if they name an
+/// app of which all hours are selected.
+pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantined, u64)> {
+    let Ok(mut events) = EventsEntry::decode(&entry.payload) else {
+        return names(&entry.payload, selection).then(|| (Quarantined { payload: Bytes::new(), ..entry.clone() }, 0));
+    };
+    let before = events.events();
+    for part in &mut events.parts {
+        let rest = match Batch::decode(&part.batch) {
+            Ok(batch) => batch.split_by(|_| 0, |app, time| !selection.contains(app, time.hour())).pop(),
+            Err(_) if names(&part.batch, selection) => None,
+            Err(_) => continue,
+        };
+        (_, part.events, part.batch) = rest.unwrap_or_default();
+    }
+    let gone = before.saturating_sub(events.events());
+    (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
+}
+
+fn names(bytes: &[u8], selection: &Selection) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    let is_named =
+        |name: &str| selection.next_hours(name, Hour(0)) == Some(Hour(0)..Hour(u32::MAX)) && text.contains(name);
+    match selection {
+        Selection::Named(apps) => apps.keys().any(|app| is_named(app.as_str())),
+        Selection::Prefix(prefix, _) => !text.is_empty() && is_named(prefix),
+        Selection::Expired(_) => false,
+    }
+}
+
+/// The entry at `offset`, from the values of all its rows in order.
+pub fn entry(offset: u64, pieces: &[Vec<u8>]) -> Result<Quarantined, Error> {
+    let bytes = pieces.concat();
+    let mut reader = codec::open(LAYOUT, VERSION, &bytes)?;
+    let (events, reason) = (reader.varint()?, reader.text()?.to_owned());
+    let payload = Bytes::copy_from_slice(reader.bytes()?);
+    reader.end()?;
+    Ok(Quarantined { offset, events, reason, payload })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::format::golden;
+
+    fn values(entry: &Quarantined) -> Vec<Vec<u8>> {
+        rows(entry).into_iter().map(|(_, value)| value).collect()
+    }
+
+    #[test]
+    fn layout_never_changes() {
+        let payload = Bytes::from_static(b"\x01what it carried");
+        let quarantined = Quarantined { offset: 77, events: 3, reason: "batch: checksum".to_owned(), payload };
+        let values = values(&quarantined);
+        golden::check("quarantined-entry-v1", &values[0]);
+        assert_eq!(entry(77, &[golden::read("quarantined-entry-v1")]), Ok(quarantined));
+    }
+
+    #[test]
+    fn a_large_entry_is_cut_into_pieces_in_order() {
+        let payload = Bytes::from((0..30_000u32).map(|number| number as u8).collect::<Vec<_>>());
+        let quarantined = Quarantined { offset: 5, events: 1, reason: String::new(), payload };
+        let rows = rows(&quarantined);
+        assert_eq!(rows.len(), 4);
+        assert!(rows.iter().all(|(_, value)| value.len() <= PIECE_BYTES));
+        assert!(rows.is_sorted());
+        assert_eq!(entry(5, &values(&quarantined)), Ok(quarantined.clone()));
+        assert!(entry(5, &values(&quarantined)[..3]).is_err());
+    }
+}

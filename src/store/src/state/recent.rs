@@ -1,0 +1,346 @@
+//! The rollups in memory, which take precedence over those in the row store: rows that changed since they were written, rows of
+//! the last write-out, and rows that were read lately. Pure.
+
+use super::recent_row::RecentRow;
+use hourmark_model::domain::{AppId, Hour, Selection};
+use hourmark_model::format::{AppHours, Quarantined};
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range};
+
+/// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
+const READ_ROWS_MAX: usize = 1024;
+
+/// With more rows than this for each app, they are history. That seldom changes again, so keeping it saves no writes.
+const HISTORY_ROWS: usize = 8;
+/// So its bytes count this many times, and it is written out and forgotten sooner.
+const HISTORY_WEIGHT: usize = 3;
+
+/// Rows of one app, ascending by hour.
+pub type AppRows = (AppId, Vec<(Hour, RecentRow)>);
+
+/// An amount of rows in memory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Amount {
+    /// How many.
+    pub rows: usize,
+    /// About how many bytes they take.
+    pub bytes: usize,
+}
+
+impl Amount {
+    /// Whether it is as much as `limit`, by rows or by bytes.
+    pub fn reaches(self, limit: Amount) -> bool {
+        self.rows >= limit.rows || self.bytes >= limit.bytes
+    }
+
+    fn add(&mut self, row: &RecentRow) {
+        self.rows += 1;
+        self.bytes += row.memory_bytes();
+    }
+
+    fn subtract(&mut self, row: &RecentRow) {
+        self.rows -= 1;
+        self.bytes -= row.memory_bytes();
+    }
+}
+
+/// The rollups in memory.
+#[derive(Debug, Default)]
+pub struct Recent {
+    /// Each app has at least one row, and they are ascending by hour.
+    apps: BTreeMap<AppId, Vec<Kept>>,
+    /// The rows that changed since the last [`Recent::take`].
+    dirty: Amount,
+    /// The rows that are being written out.
+    writing: Amount,
+    quarantined: BTreeMap<u64, Quarantined>,
+    read: ReadRows,
+}
+
+/// A row in memory. Both flags are set if the row changes again while it is written.
+#[derive(Debug)]
+struct Kept {
+    hour: Hour,
+    row: RecentRow,
+    /// Changed since the last [`Recent::take`].
+    is_dirty: bool,
+    /// Being written out.
+    is_writing: bool,
+}
+
+/// A cache of rows that were read from the store since the last write-out. When the younger half is full it becomes the older
+/// one, whose rows are forgotten.
+#[derive(Debug, Default)]
+struct ReadRows {
+    younger: BTreeMap<(AppId, Hour), RecentRow>,
+    older: BTreeMap<(AppId, Hour), RecentRow>,
+}
+
+/// Changed rows, which are to be written out.
+#[derive(Debug, Default, Clone)]
+pub struct Changes {
+    /// Rollups by app.
+    pub apps: Vec<AppRows>,
+    /// Quarantined entries.
+    pub quarantined: Vec<Quarantined>,
+}
+
+impl Changes {
+    /// How many rollups it has.
+    pub fn rows(&self) -> usize {
+        self.apps.iter().map(|(_, rows)| rows.len()).sum()
+    }
+}
+
+impl Recent {
+    /// A row, if it is in memory.
+    pub fn get(&self, app: &AppId, hour: Hour) -> Option<&RecentRow> {
+        self.of_app(app)(hour).or_else(|| {
+            let place = (app.clone(), hour);
+            self.read.younger.get(&place).or_else(|| self.read.older.get(&place))
+        })
+    }
+
+    /// Finds those rows of an app that changed or were written lately.
+    pub fn of_app<'a>(&'a self, app: &AppId) -> impl Fn(Hour) -> Option<&'a RecentRow> + use<'a> {
+        let rows = self.rows(app);
+        move |hour| rows.binary_search_by_key(&hour, |kept| kept.hour).ok().map(|place| &rows[place].row)
+    }
+
+    fn rows(&self, app: &AppId) -> &[Kept] {
+        self.apps.get(app).map_or(&[], Vec::as_slice)
+    }
+
+    /// Caches a row that was read from the row store since the last write-out began.
+    pub fn keep_read(&mut self, app: &AppId, hour: Hour, row: RecentRow) {
+        if self.read.younger.len() >= READ_ROWS_MAX {
+            self.read.older = std::mem::take(&mut self.read.younger);
+        }
+        self.read.younger.insert((app.clone(), hour), row);
+    }
+
+    /// An app's rows in a range, in order.
+    pub fn range(&self, app: &AppId, hours: &Range<Hour>) -> impl Iterator<Item = (Hour, &RecentRow)> {
+        let rows = self.rows(app);
+        let rows = &rows[rows.partition_point(|kept| kept.hour < hours.start)..];
+        rows[..rows.partition_point(|kept| kept.hour < hours.end)].iter().map(|kept| (kept.hour, &kept.row))
+    }
+
+    /// Whether it has rows of the app.
+    pub fn knows(&self, app: &AppId) -> bool {
+        self.apps.contains_key(app)
+    }
+
+    /// The apps from a name on, in order, with their first and last hours here.
+    pub fn apps(&self, from: Bound<&str>) -> impl Iterator<Item = AppHours> {
+        let apps = self.apps.range::<str, _>((from, Bound::Unbounded));
+        apps.map(|(app, rows)| AppHours { app: app.clone(), first: rows[0].hour, last: rows[rows.len() - 1].hour })
+    }
+
+    /// Puts changed rows in place. There must be at least one (asserted).
+    pub fn put(&mut self, (app, changed): AppRows) {
+        assert!(!changed.is_empty(), "no row of {app} has changed");
+        let rows = self.apps.entry(app).or_insert_with(|| Vec::with_capacity(changed.len()));
+        let known = rows.len();
+        for (hour, row) in changed {
+            self.dirty.add(&row);
+            match rows[..known].binary_search_by_key(&hour, |kept| kept.hour) {
+                Ok(place) => {
+                    let kept = &mut rows[place];
+                    if kept.is_dirty {
+                        self.dirty.subtract(&kept.row);
+                    }
+                    (kept.row, kept.is_dirty) = (row, true);
+                }
+                Err(_) => rows.push(Kept { hour, row, is_dirty: true, is_writing: false }),
+            }
+        }
+        if rows.len() > known {
+            // Two sorted runs, which this merges in one pass.
+            rows.sort_by_key(|kept| kept.hour);
+        }
+    }
+
+    /// Forgets the selected rows. Those that are being written still reach the store, where a tombstone hides them.
+    pub fn erase(&mut self, selection: &Selection) {
+        self.apps.retain(|app, rows| {
+            let erased = rows.extract_if(.., |kept| selection.contains(app.as_str(), kept.hour));
+            erased.filter(|kept| kept.is_dirty).for_each(|kept| self.dirty.subtract(&kept.row));
+            !rows.is_empty()
+        });
+        self.read = ReadRows::default();
+    }
+
+    /// Adds a quarantined entry, or replaces it.
+    pub fn quarantine(&mut self, entry: Quarantined) {
+        self.quarantined.insert(entry.offset, entry);
+    }
+
+    /// Quarantined entries that are not written yet, from an offset on.
+    pub fn quarantined(&self, from: u64) -> impl Iterator<Item = &Quarantined> {
+        self.quarantined.range(from..).map(|(_, entry)| entry)
+    }
+
+    /// The rows that changed since the last [`Recent::take`].
+    pub fn dirty(&self) -> Amount {
+        Amount { rows: self.dirty.rows + self.quarantined.len(), ..self.weighted(self.dirty) }
+    }
+
+    fn weighted(&self, amount: Amount) -> Amount {
+        let is_history = amount.rows > HISTORY_ROWS * self.apps.len();
+        Amount { bytes: amount.bytes * if is_history { HISTORY_WEIGHT } else { 1 }, ..amount }
+    }
+
+    /// All rows whose newest value may not be in the row store yet.
+    pub fn unwritten(&self) -> Changes {
+        let apps = self.apps.iter().filter_map(|(app, rows)| {
+            let rows = rows.iter().filter(|kept| kept.is_dirty || kept.is_writing);
+            let rows: Vec<_> = rows.map(|kept| (kept.hour, kept.row.clone())).collect();
+            (!rows.is_empty()).then(|| (app.clone(), rows))
+        });
+        Changes { apps: apps.collect(), quarantined: self.quarantined.values().cloned().collect() }
+    }
+
+    /// Takes the changed rows to write them out. [`Recent::written`] or [`Recent::not_written`] must follow before the next call
+    /// (asserted).
+    pub fn take(&mut self) -> Changes {
+        assert_eq!(self.writing.rows, 0, "one write-out at a time");
+        for kept in self.apps.values_mut().flatten() {
+            kept.is_writing = std::mem::take(&mut kept.is_dirty);
+        }
+        self.writing = std::mem::take(&mut self.dirty);
+        self.unwritten()
+    }
+
+    /// The taken rows are in the row store now. Forgets all rows that have not changed since, except those of this write-out if
+    /// they are less than `share`: they are likely to change again soon.
+    pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
+        let written = std::mem::take(&mut self.writing);
+        let keeps_written = share.is_none_or(|share| !self.weighted(written).reaches(share));
+        self.apps.retain(|_, rows| {
+            rows.retain_mut(|kept| {
+                let was_written = std::mem::take(&mut kept.is_writing);
+                kept.is_dirty || (keeps_written && was_written)
+            });
+            rows.shrink_to(4 * rows.len());
+            !rows.is_empty()
+        });
+        // Some of them were hidden by newer rows, which are forgotten now.
+        self.read = ReadRows::default();
+        for entry in &taken.quarantined {
+            if self.quarantined.get(&entry.offset) == Some(entry) {
+                self.quarantined.remove(&entry.offset);
+            }
+        }
+    }
+
+    /// The taken rows could not be written. The next [`Recent::take`] returns them again.
+    pub fn not_written(&mut self) {
+        self.writing = Amount::default();
+        for kept in self.apps.values_mut().flatten().filter(|kept| kept.is_writing) {
+            if !kept.is_dirty {
+                self.dirty.add(&kept.row);
+            }
+            (kept.is_dirty, kept.is_writing) = (true, false);
+        }
+    }
+
+    /// Forgets everything.
+    pub fn clear(&mut self) {
+        *self = Recent::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::format::StoredRollup;
+
+    fn row(revision: u64) -> RecentRow {
+        RecentRow::new(&[], StoredRollup { revision, ..StoredRollup::default() })
+    }
+
+    fn app() -> AppId {
+        AppId::new("a").unwrap()
+    }
+
+    fn put(recent: &mut Recent, hour: u32, revision: u64) {
+        recent.put((app(), vec![(Hour(hour), row(revision))]));
+    }
+
+    fn revision(recent: &Recent, hour: u32) -> Option<u64> {
+        recent.get(&app(), Hour(hour)).map(|row| row.stored().revision)
+    }
+
+    fn hours(taken: &Changes) -> Vec<u32> {
+        taken.apps.iter().flat_map(|(_, rows)| rows).map(|(hour, _)| hour.0).collect()
+    }
+
+    #[test]
+    fn rows_that_change_while_they_are_written_are_written_again() {
+        let mut recent = Recent::default();
+        put(&mut recent, 1, 1);
+        put(&mut recent, 2, 1);
+        let taken = recent.take();
+        assert_eq!(hours(&taken), [1, 2]);
+        put(&mut recent, 2, 2);
+        assert_eq!(hours(&recent.unwritten()), [1, 2], "a snapshot needs both");
+        recent.written(&taken, None);
+        assert_eq!(hours(&recent.take()), [2]);
+    }
+
+    #[test]
+    fn rows_of_earlier_write_outs_are_forgotten() {
+        let mut recent = Recent::default();
+        put(&mut recent, 1, 1);
+        let taken = recent.take();
+        recent.written(&taken, None);
+        assert!(revision(&recent, 1).is_some(), "likely to change again");
+        put(&mut recent, 2, 1);
+        let taken = recent.take();
+        recent.written(&taken, None);
+        assert!(revision(&recent, 1).is_none() && revision(&recent, 2).is_some());
+        put(&mut recent, 1, 1);
+        put(&mut recent, 2, 1);
+        let taken = recent.take();
+        recent.written(&taken, Some(Amount { rows: 2, bytes: usize::MAX }));
+        assert!(revision(&recent, 1).is_none() && revision(&recent, 2).is_none(), "too many to be kept");
+    }
+
+    #[test]
+    fn rows_that_could_not_be_written_stay_dirty() {
+        let mut recent = Recent::default();
+        put(&mut recent, 1, 1);
+        recent.take();
+        recent.not_written();
+        assert_eq!((recent.dirty().rows, hours(&recent.take())), (1, vec![1]));
+        put(&mut recent, 1, 2);
+        put(&mut recent, 2, 2);
+        recent.not_written();
+        assert_eq!((recent.dirty().rows, hours(&recent.take())), (2, vec![1, 2]));
+    }
+
+    #[test]
+    fn a_row_that_was_read_is_kept_until_it_changes() {
+        let mut recent = Recent::default();
+        recent.keep_read(&app(), Hour(1), row(1));
+        assert_eq!((revision(&recent, 1), recent.dirty().rows), (Some(1), 0));
+        put(&mut recent, 1, 2);
+        recent.keep_read(&app(), Hour(1), row(1));
+        let taken = recent.take();
+        recent.written(&taken, None);
+        recent.take();
+        recent.written(&Changes::default(), None);
+        assert_eq!(revision(&recent, 1), None, "what was read before the change is not shown after it");
+    }
+
+    #[test]
+    fn rows_that_were_read_long_ago_are_forgotten() {
+        let mut recent = Recent::default();
+        let end = 3 * READ_ROWS_MAX as u32;
+        (0..end).for_each(|hour| recent.keep_read(&app(), Hour(hour), row(1)));
+        let kept = (0..end).filter_map(|hour| revision(&recent, hour)).count();
+        assert!((READ_ROWS_MAX..=2 * READ_ROWS_MAX).contains(&kept), "{kept}");
+        assert!(revision(&recent, 0).is_none() && revision(&recent, end - 1).is_some());
+    }
+}

@@ -1,0 +1,173 @@
+//! A rollup in memory with its hash, which is updated with every merge instead of computed anew. Pure.
+
+use hourmark_model::domain::{ResponseTime, Rollup, SketchConfig, Values};
+use hourmark_model::format::StoredRollup;
+use std::sync::Arc;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// A rollup with its hash for the digest. Cheap to clone. It never changes: a checkpoint puts another one in its place.
+#[derive(Debug, Clone)]
+pub struct RecentRow {
+    /// Sum of the hashes of its values, so that the hashes of further values can be added.
+    values_hash: u64,
+    /// Hash of all its numbers and its suffix.
+    hash: u64,
+    stored: Arc<StoredRollup>,
+}
+
+impl RecentRow {
+    /// The row of a rollup, whose key has this suffix.
+    pub fn new(suffix: &[u8], stored: StoredRollup) -> RecentRow {
+        let values_hash = values_hash(stored.rollup.values());
+        RecentRow::hashed(suffix, stored, values_hash)
+    }
+
+    fn hashed(suffix: &[u8], stored: StoredRollup, values_hash: u64) -> RecentRow {
+        RecentRow { values_hash, hash: hash(suffix, &stored, values_hash), stored: Arc::new(stored) }
+    }
+
+    /// The row after a delta of a checkpoint was merged into it, with the next revision. The delta must not be empty.
+    pub fn with(&self, suffix: &[u8], mut delta: Rollup, config: &SketchConfig) -> RecentRow {
+        let StoredRollup { revision, rollup } = &*self.stored;
+        let revision = revision + 1;
+        if matches!(rollup.values(), Values::Exact(_)) {
+            // Merges into the delta, which is owned, instead of a copy of the row.
+            delta.merge(rollup, config);
+            return RecentRow::new(suffix, StoredRollup { revision, rollup: delta });
+        }
+        let values_hash = self.values_hash.wrapping_add(binned_hash(delta.values(), config));
+        let mut rollup = rollup.clone();
+        rollup.merge(&delta, config);
+        RecentRow::hashed(suffix, StoredRollup { revision, rollup }, values_hash)
+    }
+
+    /// Its hash for the digest.
+    pub fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// About how many bytes it takes in memory, with its place in a list and what the allocator adds.
+    pub fn memory_bytes(&self) -> usize {
+        self.stored.rollup.memory_bytes() + 96
+    }
+
+    /// The rollup.
+    pub fn stored(&self) -> &Arc<StoredRollup> {
+        &self.stored
+    }
+}
+
+/// The hash of a rollup for the digest.
+pub fn rollup_hash(suffix: &[u8], stored: &StoredRollup) -> u64 {
+    hash(suffix, stored, values_hash(stored.rollup.values()))
+}
+
+fn hash(suffix: &[u8], StoredRollup { revision, rollup }: &StoredRollup, values_hash: u64) -> u64 {
+    let whole = numbers_hash(*revision, rollup, values_hash);
+    // Each quarter takes the hash so far for its revision, so their order matters.
+    let with = |hash, quarter: &Rollup| numbers_hash(hash, quarter, self::values_hash(quarter.values()));
+    xxh3_64_with_seed(suffix, rollup.quarters().into_iter().flatten().fold(whole, with))
+}
+
+fn numbers_hash(revision: u64, rollup: &Rollup, values_hash: u64) -> u64 {
+    let is_sketch = matches!(rollup.values(), Values::Sketch(_));
+    let mut numbers = [[0; 8]; 8];
+    numbers[..2].as_flattened_mut().copy_from_slice(&rollup.sum_ns().to_le_bytes());
+    let rest = [revision, rollup.late(), rollup.min().0, rollup.max().0, u64::from(is_sketch), values_hash];
+    numbers[2..].iter_mut().zip(rest).for_each(|(bytes, number)| *bytes = number.to_le_bytes());
+    xxh3_64(numbers.as_flattened())
+}
+
+/// Sum of the hashes of all values, each hashed as it is kept: as the value, or as its bin.
+fn values_hash(values: &Values) -> u64 {
+    match values {
+        Values::Exact(values) => sum(values.iter().map(|value| xxh3_64(&value.to_le_bytes()))),
+        Values::Sketch(sketch) => {
+            let bins = sum(sketch.bins().map(|(key, count)| bin_hash(Some(key)).wrapping_mul(count)));
+            bin_hash(None).wrapping_mul(sketch.zeros()).wrapping_add(bins)
+        }
+    }
+}
+
+/// Sum of the hashes of values that go into a sketch: all are hashed as bins.
+fn binned_hash(values: &Values, config: &SketchConfig) -> u64 {
+    match values {
+        Values::Exact(values) => sum(values.iter().map(|value| bin_hash(config.bin(ResponseTime(*value))))),
+        Values::Sketch(_) => values_hash(values),
+    }
+}
+
+/// Hash of a value in the bin with this key; `None` for a value of zero.
+fn bin_hash(key: Option<i32>) -> u64 {
+    xxh3_64(&key.map_or(i64::MIN, i64::from).to_le_bytes())
+}
+
+fn sum(hashes: impl Iterator<Item = u64>) -> u64 {
+    hashes.fold(0, u64::wrapping_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeSet;
+
+    fn rollup_of(values: &[u64], late: bool) -> Rollup {
+        let mut rollup = Rollup::default();
+        values.iter().for_each(|value| rollup.record(ResponseTime(*value), late, &SketchConfig::default()));
+        rollup
+    }
+
+    fn hash_of(revision: u64, values: &[u64], late: bool) -> u64 {
+        rollup_hash(b"a", &StoredRollup { revision, rollup: rollup_of(values, late) })
+    }
+
+    #[test]
+    fn the_hash_of_a_rollup_is_of_all_its_numbers() {
+        let many: Vec<u64> = (0..100).map(|value| value * 1000).collect();
+        let other_bin = [&many[..99], &[88_000]].concat();
+        let more_zeros = [&many[..], &[0]].concat();
+        let mut hashes = vec![
+            hash_of(2, &[5], false),
+            rollup_hash(b"b", &StoredRollup { revision: 1, rollup: rollup_of(&[5], false) }),
+        ];
+        for (values, late) in [
+            (&[][..], false),
+            (&[5], false),
+            (&[5], true),
+            (&[6], false),
+            (&many, false),
+            (&other_bin, false),
+            (&more_zeros, false),
+            (&many, true),
+        ] {
+            hashes.push(hash_of(1, values, late));
+        }
+        let distinct: BTreeSet<_> = hashes.iter().collect();
+        assert_eq!(distinct.len(), hashes.len());
+        let backwards: Vec<_> = many.iter().rev().copied().collect();
+        assert_eq!(hashes.last(), Some(&hash_of(1, &backwards, true)), "the order of values does not matter");
+    }
+
+    proptest! {
+        #[test]
+        fn deltas_add_up_to_the_row_of_all_their_values(
+            deltas in prop::collection::vec((prop::collection::vec(0u64..1 << 40, 1..90), any::<bool>(), 0u32..18), 1..30),
+        ) {
+            let config = SketchConfig::default();
+            let mut row = RecentRow::new(b"a", StoredRollup::default());
+            let mut expected = StoredRollup::default();
+            for (values, late, doublings) in deltas {
+                // Mostly small deltas.
+                let values = if late { &values[..] } else { &values[..1 + values.len() / 10] };
+                let mut delta = rollup_of(values, late);
+                (0..doublings).for_each(|_| delta.merge(&delta.clone(), &config));
+                expected.rollup.merge(&delta, &config);
+                expected.revision += 1;
+                row = row.with(b"a", delta, &config);
+                prop_assert_eq!(row.hash(), rollup_hash(b"a", &expected));
+                prop_assert_eq!(&**row.stored(), &expected);
+            }
+        }
+    }
+}

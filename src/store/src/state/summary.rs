@@ -1,0 +1,293 @@
+//! The head of a partition's state: how far it reaches, its counters and its digests. Stored in a row, and sent with snapshots.
+//!
+//! A sealed layout (version 2, CRC32C) of:
+//!
+//! | field | size | meaning |
+//! |---|---|---|
+//! | consumed | 1, then varints | 0 = nothing; 1 = term, leader, offset follow |
+//! | checkpoint | varint | 0 = none; else the offset of the checkpoint that reached `consumed`, plus one |
+//! | membership | 1, then length and bytes | 0 = none; 1 = the newest at or before `consumed` |
+//! | watermark | varint | event time reached, ms since the epoch |
+//! | events | varint | in the log's entries up to `consumed` |
+//! | counted, duplicate, quarantined | varints | what became of them; their sum is `events` |
+//! | quarantined entries | varint | how many |
+//! | clock | varint | largest stamp of any entry up to `consumed`, ms since the epoch |
+//! | rollups | varint | how many rows |
+//! | digest of the rows | 8 | XOR of the hashes of all rollups and of the rows of quarantined entries |
+//! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and edges |
+//!
+//! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
+//! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
+
+use bytes::Bytes;
+use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
+use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
+use hourmark_model::format::codec::{Reader, put_bytes, put_varint};
+use hourmark_model::format::{Consumed, Error, Tally, codec};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
+
+const LAYOUT: &str = "partition state";
+const VERSION: u8 = 2;
+const VERSION_WITH_ERASURES: u8 = 3;
+/// The version whose digest uses another hash of rollups.
+const VERSION_OTHER_HASH: u8 = 1;
+
+/// How far a partition's state reaches, with its counters and digests.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StateSummary {
+    /// Everything up to and including this entry is in the state.
+    pub consumed: Option<LogPosition>,
+    /// Offset of the checkpoint that moved `consumed` there.
+    pub checkpoint: Option<u64>,
+    /// The newest membership entry at or before `consumed`.
+    pub membership: Option<Bytes>,
+    /// Event time reached, ms since the epoch.
+    pub watermark_ms: u64,
+    /// Events in the log up to `consumed`.
+    pub events: u64,
+    /// What became of these events; the sum is `events`.
+    pub tally: Tally,
+    /// Entries that were set aside.
+    pub quarantined_entries: u64,
+    /// The log's clock: the largest stamp of any entry up to `consumed`, ms since the epoch.
+    pub clock_ms: u64,
+    /// How many rollups there are.
+    pub rollups: u64,
+    /// XOR of the hashes of all rollups and of the rows of quarantined entries.
+    pub rows_digest: u64,
+    /// XOR of the hashes of all that is remembered of producers and edges.
+    pub identities_digest: u64,
+    /// What commands have done.
+    pub erasures: Erasures,
+}
+
+/// What commands have done to a partition's state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erasures {
+    /// Counted events that were erased or have expired. All others are in the rollups.
+    pub events: u64,
+    /// Above the revisions of all erased rollups. New ones begin above it.
+    pub revision_floor: u64,
+    /// Hours that have expired by this get no rollup.
+    pub expiry: Expiry,
+    /// What the newest commands have found, by their offsets.
+    pub outcomes: BTreeMap<u64, Erased>,
+}
+
+/// Hashes of a partition's state. Replicas with equal `consumed` have equal digests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Digest {
+    /// The `consumed` offset of the state.
+    pub consumed: Option<Offset>,
+    /// Hash of all rollups and quarantined entries.
+    pub rollups: u64,
+    /// Hash of all that is remembered of producers and edges.
+    pub identities: u64,
+    /// Hash of counters, watermark and `consumed`.
+    pub counters: u64,
+}
+
+/// The hash of a row of a quarantined entry, for the digest.
+pub fn row_hash(suffix: &[u8], value: &[u8]) -> u64 {
+    let mut hasher = xxhash_rust::xxh3::Xxh3Default::new();
+    hasher.update(&(suffix.len() as u64).to_le_bytes());
+    hasher.update(suffix);
+    hasher.update(value);
+    hasher.digest()
+}
+
+impl StateSummary {
+    /// The offset of `consumed`.
+    pub fn offset(&self) -> Option<Offset> {
+        self.consumed.map(|consumed| consumed.offset)
+    }
+
+    /// How far checkpoints have folded the log.
+    pub fn reached(&self) -> Consumed {
+        Consumed { through: self.offset(), watermark_ms: self.watermark_ms }
+    }
+
+    /// The hour that the log's clock shows.
+    pub fn running_hour(&self) -> Hour {
+        EventTime(self.clock_ms).hour()
+    }
+
+    /// The position and membership that the log keeps for this state.
+    pub fn durable(&self) -> Durable {
+        Durable { position: self.consumed, membership: self.membership.clone() }
+    }
+
+    /// The digest of the state.
+    pub fn digest(&self) -> Digest {
+        let rest = StateSummary { membership: None, rows_digest: 0, identities_digest: 0, ..self.clone() };
+        Digest {
+            consumed: self.offset(),
+            rollups: self.rows_digest,
+            identities: self.identities_digest,
+            counters: xxh3_64(&rest.encode()),
+        }
+    }
+
+    /// Writes it.
+    pub fn encode(&self) -> Vec<u8> {
+        let has_erasures = self.erasures != Erasures::default();
+        let mut out = codec::begin(if has_erasures { VERSION_WITH_ERASURES } else { VERSION });
+        out.push(u8::from(self.consumed.is_some()));
+        if let Some(consumed) = self.consumed {
+            for number in [consumed.term.0, consumed.leader.0, consumed.offset.0] {
+                put_varint(&mut out, u128::from(number));
+            }
+        }
+        put_varint(&mut out, self.checkpoint.map_or(0, |offset| u128::from(offset) + 1));
+        out.push(u8::from(self.membership.is_some()));
+        if let Some(membership) = &self.membership {
+            put_bytes(&mut out, membership);
+        }
+        let Tally { counted, duplicate, quarantined } = self.tally;
+        for number in [
+            self.watermark_ms,
+            self.events,
+            counted,
+            duplicate,
+            quarantined,
+            self.quarantined_entries,
+            self.clock_ms,
+            self.rollups,
+        ] {
+            put_varint(&mut out, u128::from(number));
+        }
+        out.extend_from_slice(&self.rows_digest.to_le_bytes());
+        out.extend_from_slice(&self.identities_digest.to_le_bytes());
+        if has_erasures {
+            out = postcard::to_extend(&self.erasures, out).expect("memory is there");
+        }
+        codec::seal(out).into()
+    }
+
+    /// Reads it.
+    pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
+        if bytes.first() != Some(&VERSION_WITH_ERASURES) {
+            return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
+        }
+        let mut reader = codec::open(LAYOUT, VERSION_WITH_ERASURES, bytes)?;
+        let summary = StateSummary::take(&mut reader)?;
+        Ok(StateSummary { erasures: reader.last_value()?, ..summary })
+    }
+
+    /// Reads any version. Also returns whether the digest of the rows uses the current hash; if not, it has to be computed again.
+    pub fn decode_any(bytes: &[u8]) -> Result<(StateSummary, bool), Error> {
+        match codec::open(LAYOUT, VERSION_OTHER_HASH, bytes) {
+            Ok(reader) => Ok((StateSummary::take_all(reader)?, false)),
+            Err(Error::Version(..)) => Ok((StateSummary::decode(bytes)?, true)),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn take_all(mut reader: Reader<'_>) -> Result<StateSummary, Error> {
+        let summary = StateSummary::take(&mut reader)?;
+        reader.end().map(|()| summary)
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<StateSummary, Error> {
+        let consumed = match flag(reader)? {
+            true => Some(take_consumed(reader)?),
+            false => None,
+        };
+        let checkpoint = reader.varint()?.checked_sub(1);
+        let membership = match flag(reader)? {
+            true => Some(Bytes::copy_from_slice(reader.bytes()?)),
+            false => None,
+        };
+        Ok(StateSummary {
+            consumed,
+            checkpoint,
+            membership,
+            watermark_ms: reader.varint()?,
+            events: reader.varint()?,
+            tally: Tally { counted: reader.varint()?, duplicate: reader.varint()?, quarantined: reader.varint()? },
+            quarantined_entries: reader.varint()?,
+            clock_ms: reader.varint()?,
+            rollups: reader.varint()?,
+            rows_digest: reader.u64()?,
+            identities_digest: reader.u64()?,
+            erasures: Erasures::default(),
+        })
+    }
+}
+
+fn flag(reader: &mut Reader<'_>) -> Result<bool, Error> {
+    match reader.byte()? {
+        0 => Ok(false),
+        1 => Ok(true),
+        _ => Err(reader.invalid("flag")),
+    }
+}
+
+fn take_consumed(reader: &mut Reader<'_>) -> Result<LogPosition, Error> {
+    let (term, leader) = (Term(reader.varint()?), NodeId(reader.varint()?));
+    Ok(LogPosition { term, leader, offset: Offset(reader.varint()?) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::format::golden;
+    use proptest::prelude::*;
+
+    fn summary() -> StateSummary {
+        StateSummary {
+            consumed: Some(LogPosition { term: Term(3), leader: NodeId(2), offset: Offset(900) }),
+            checkpoint: Some(907),
+            membership: Some(Bytes::from_static(b"members")),
+            watermark_ms: 1_795_464_903_123,
+            events: 1000,
+            tally: Tally { counted: 900, duplicate: 70, quarantined: 30 },
+            quarantined_entries: 1,
+            clock_ms: 1_795_464_905_000,
+            rollups: 12,
+            rows_digest: 0x0123_4567_89ab_cdef,
+            identities_digest: 7,
+            erasures: Erasures::default(),
+        }
+    }
+
+    #[test]
+    fn layout_with_erasures_never_changes() {
+        let outcomes = [(800, Erased { apps: 1, hours: 2, events: 300 })].into();
+        let erasures = Erasures { events: 300, revision_floor: 5, outcomes, ..Erasures::default() };
+        let summary = StateSummary { erasures, ..summary() };
+        golden::check("partition-state-v3", &summary.encode());
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
+    }
+
+    #[test]
+    fn layout_never_changes() {
+        golden::check("partition-state-v2", &summary().encode());
+        assert_eq!(StateSummary::decode(&golden::read("partition-state-v2")), Ok(summary()));
+        assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v2")), Ok((summary(), true)));
+        assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v1")), Ok((summary(), false)));
+        assert!(StateSummary::decode(&golden::read("partition-state-v1")).is_err());
+        assert_eq!(StateSummary::decode(&StateSummary::default().encode()), Ok(StateSummary::default()));
+    }
+
+    #[test]
+    fn any_flipped_bit_is_refused() {
+        let good = summary().encode();
+        for bit in 0..good.len() * 8 {
+            let mut bytes = good.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert!(StateSummary::decode(&bytes).is_err(), "bit {bit}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>) {
+            let mut sealed = codec::begin(VERSION);
+            sealed.extend_from_slice(&bytes);
+            let _ = StateSummary::decode(&codec::seal(sealed));
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! The tail: the envelopes of the entries after `consumed`, up to `applied`, and what became of their parts. Pure.
+//!
+//! It is only in memory. After a restart the log gives the entries again.
+
+use crate::dedup::Decision;
+use bytes::Bytes;
+use cluster_base::{LogPosition, Offset};
+use hourmark_model::domain::Acceptance;
+use hourmark_model::format::{Checkpoint, Command, Envelope, EventsEntry, Tally};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// What kind of entry it was.
+#[derive(Debug, Clone)]
+pub enum EntryKind {
+    /// Events, or a command.
+    Enveloped(Enveloped),
+    /// A change of the partition's replicas.
+    Membership(Bytes),
+    /// Anything else: a checkpoint, a blank entry, or one that cannot be read.
+    Other,
+}
+
+/// An entry that has an envelope.
+#[derive(Debug, Clone)]
+pub struct Enveloped {
+    /// Its envelope, to decide about it again when `consumed` passes it.
+    pub envelope: Envelope,
+    /// Which parts count.
+    pub acceptance: Acceptance,
+    /// How many events it has.
+    pub events: u64,
+    /// How many of them are in parts that count.
+    pub accepted: u64,
+    /// When it was applied here, for metrics only.
+    pub applied_at: Instant,
+    /// Its command, unless that is a repeat.
+    pub command: Option<Arc<Command>>,
+}
+
+/// An entry of the tail.
+#[derive(Debug, Clone)]
+pub struct TailEntry {
+    /// Where it stands in the log.
+    pub position: LogPosition,
+    /// Bytes of its payload.
+    pub bytes: u64,
+    /// What it was.
+    pub kind: EntryKind,
+}
+
+/// The entries, oldest first, without gaps.
+#[derive(Debug, Clone, Default)]
+pub struct Tail {
+    entries: VecDeque<TailEntry>,
+    events: u64,
+    commands: usize,
+}
+
+impl Enveloped {
+    /// An entry of events with the decision about it.
+    pub fn of(entry: &EventsEntry, envelope: Envelope, decision: &Decision) -> Enveloped {
+        let acceptance = decision.acceptance();
+        let counting = entry.parts.iter().enumerate().filter(|(index, _)| acceptance.counts(*index));
+        let accepted = counting.map(|(_, part)| u64::from(part.events)).sum();
+        Enveloped { envelope, acceptance, events: entry.events(), accepted, applied_at: Instant::now(), command: None }
+    }
+
+    /// A command with the decision about it.
+    pub fn of_command(command: Command, envelope: Envelope, decision: &Decision) -> Enveloped {
+        let acceptance = decision.acceptance();
+        let command = acceptance.counts(0).then(|| Arc::new(command));
+        Enveloped { envelope, acceptance, events: 0, accepted: 0, applied_at: Instant::now(), command }
+    }
+}
+
+impl Tail {
+    /// Adds the next entry.
+    pub fn push(&mut self, entry: TailEntry) {
+        if let Some(last) = self.entries.back() {
+            assert_eq!(entry.position.offset, last.position.offset.next(), "the tail has no gaps");
+        }
+        if let EntryKind::Enveloped(events) = &entry.kind {
+            self.events += events.events;
+        }
+        self.commands += usize::from(entry.command().is_some());
+        self.entries.push_back(entry);
+    }
+
+    /// The entry at an offset.
+    pub fn get(&self, offset: Offset) -> Option<&TailEntry> {
+        let first = self.entries.front()?.position.offset;
+        self.entries.get(usize::try_from(offset.0.checked_sub(first.0)?).ok()?)
+    }
+
+    /// Removes the entries up to and including `through`, and returns them, oldest first.
+    pub fn take_through(&mut self, through: Offset) -> Vec<TailEntry> {
+        let count = self.entries.partition_point(|entry| entry.position.offset <= through);
+        let taken: Vec<_> = self.entries.drain(..count).collect();
+        self.events -= taken.iter().map(TailEntry::events).sum::<u64>();
+        self.commands -= taken.iter().filter_map(TailEntry::command).count();
+        taken
+    }
+
+    /// The last entry.
+    pub fn last(&self) -> Option<&TailEntry> {
+        self.entries.back()
+    }
+
+    /// Events in all entries.
+    pub fn events(&self) -> u64 {
+        self.events
+    }
+
+    /// The first entry with events, if there is one.
+    pub fn oldest_events(&self) -> Option<&Enveloped> {
+        self.entries.iter().find_map(|entry| match &entry.kind {
+            EntryKind::Enveloped(events) if events.events > 0 => Some(events),
+            _ => None,
+        })
+    }
+
+    /// Whether any command waits to be carried out.
+    pub fn has_commands(&self) -> bool {
+        self.commands > 0
+    }
+
+    /// The command that the next checkpoint carries out if it reaches that far: one that no events stand before.
+    pub fn next_command(&self) -> Option<(Offset, &Arc<Command>)> {
+        let mut before_events = self.entries.iter().take_while(|entry| entry.events() == 0);
+        before_events.find_map(|entry| Some((entry.position.offset, entry.command()?)))
+    }
+
+    /// Counts the events of the checkpoint's stretch. This must be the checkpoint's own tally. An error if it sets entries aside
+    /// that do not match those here, or passes a command that it cannot carry out.
+    pub fn tally(&self, checkpoint: &Checkpoint) -> Result<Tally, String> {
+        let quarantined: BTreeMap<u64, u64> =
+            checkpoint.quarantined.iter().map(|entry| (entry.offset, entry.events)).collect();
+        let mut tally = Tally::default();
+        let mut seen = 0;
+        for entry in self.entries.iter().take_while(|entry| entry.position.offset.0 <= checkpoint.through) {
+            if entry.command().is_some() && self.next_command().is_none_or(|(next, _)| next != entry.position.offset) {
+                return Err(format!("command {} is not the first thing in its stretch", entry.position));
+            }
+            if let Some(events) = quarantined.get(&entry.position.offset.0) {
+                seen += 1;
+                if *events != entry.events() {
+                    return Err(format!("quarantined entry {} has {} events", entry.position, entry.events()));
+                }
+                tally.quarantined += events;
+            } else if let EntryKind::Enveloped(events) = &entry.kind {
+                tally.counted += events.accepted;
+                tally.duplicate += events.events - events.accepted;
+            }
+        }
+        if seen != checkpoint.quarantined.len() {
+            return Err("an entry outside of the stretch is quarantined".to_owned());
+        }
+        Ok(tally)
+    }
+}
+
+impl TailEntry {
+    fn command(&self) -> Option<&Arc<Command>> {
+        match &self.kind {
+            EntryKind::Enveloped(enveloped) => enveloped.command.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// How many events it has.
+    pub fn events(&self) -> u64 {
+        match &self.kind {
+            EntryKind::Enveloped(events) => events.events,
+            _ => 0,
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! The store of a node: its rows, the states of its partitions, and the task that writes them out.
+
+use super::error::Error;
+use super::rows::{RowStore, flush_since};
+use super::state::{Condition, PartitionState, Share};
+use crate::dedup::Limits;
+use crate::delete::remains;
+use crate::flush::{Exclusive, Policy, lock_rows, try_lock_rows, write_out};
+use crate::rows::damage::Damage;
+use crate::rows::guarded::GuardedRows;
+use crate::rows::journal::JournalRows;
+use crate::rows::sled::{SledRows, opening};
+use crate::rows::{journal, keys};
+use crate::snapshot::install::remove_some;
+use cluster_base::PartitionId;
+use cluster_base::environment::{Environment, is_exhausted, lock};
+use cluster_base::history::{self, Observation};
+use hourmark_metrics::StoreMetrics;
+use hourmark_model::domain::{MS_PER_HOUR, SketchConfig};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::time::Instant;
+
+/// The store's directory, in the node's data directory.
+pub const DIRECTORY: &str = "rollups";
+
+/// How often to check whether a write-out is due.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a store that was moved aside is kept.
+const ASIDE_MS: u64 = 7 * 24 * MS_PER_HOUR;
+
+/// Which row store to use.
+#[derive(Debug, Clone)]
+pub enum Engine {
+    /// sled, which has files of its own.
+    Sled {
+        /// The node's data directory. The environment's disk must be the same one.
+        data_directory: PathBuf,
+        /// Bytes of sled's page cache. Rows that change are cached elsewhere, decoded.
+        cache_bytes: u64,
+    },
+    /// A journal on the environment's disk, for the simulator.
+    Journal,
+}
+
+/// The stored rollups of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct Store {
+    shared: Arc<StoreShared>,
+}
+
+struct StoreShared {
+    environment: Environment,
+    rows: Arc<dyn RowStore>,
+    sketch: SketchConfig,
+    policy: Policy,
+    metrics: StoreMetrics,
+    partitions: Mutex<BTreeMap<PartitionId, PartitionState>>,
+    /// Makes the task that writes out write all partitions.
+    requested: Notify,
+    /// Makes it look for partitions that are due.
+    used_up: Arc<Notify>,
+    is_disk_full: AtomicBool,
+    /// Locked during upkeep: one partition at a time, because that takes memory.
+    upkeep: tokio::sync::Mutex<()>,
+    /// Partitions whose upkeep is not done yet.
+    upkeeps_left: AtomicUsize,
+    is_closing: AtomicBool,
+}
+
+impl Store {
+    /// Opens the rows, and starts the task that writes them out by `policy`.
+    ///
+    /// If the files do not open, or were found damaged before the last stop, they are moved aside and an empty store is opened.
+    /// All partitions are then rebuilt from the log or from peers.
+    pub async fn open(
+        environment: &Environment,
+        engine: Engine,
+        sketch: SketchConfig,
+        policy: Policy,
+        metrics: StoreMetrics,
+    ) -> Result<Store, Error> {
+        let (opening, counters) = (environment.clone(), metrics.clone());
+        let rows = environment.tasks.blocking(move || open_rows(&opening, &engine, &counters)).await?;
+        let shared = StoreShared {
+            environment: environment.clone(),
+            rows,
+            sketch,
+            policy,
+            metrics,
+            partitions: Mutex::default(),
+            requested: Notify::new(),
+            is_disk_full: AtomicBool::new(false),
+            used_up: Arc::default(),
+            upkeep: tokio::sync::Mutex::default(),
+            upkeeps_left: AtomicUsize::new(0),
+            is_closing: AtomicBool::new(false),
+        };
+        let store = Store { shared: Arc::new(shared) };
+        let writer = store.clone();
+        environment.tasks.spawn("rollup write-out", async move { writer.run_write_outs().await });
+        Ok(store)
+    }
+
+    /// Opens a partition as of its last durable write-out. If it is open already, that state is closed first, without writing it
+    /// out.
+    pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
+        let exclusive = self.close_partition(id).await;
+        let shared = Arc::clone(&self.shared);
+        let opened = self.shared.environment.tasks.blocking(move || shared.open_state(id)).await?;
+        self.lock().insert(id, opened.clone());
+        self.divide_memory();
+        self.shared
+            .metrics
+            .rebuilds
+            .inc_by(u64::from(opened.shared.damaged_generation.is_some() && exclusive.is_none()));
+        let tasks = &self.shared.environment.tasks;
+        tasks.spawn("old rollups", opened.clone().remove_old_generations());
+        self.shared.upkeeps_left.fetch_add(1, Ordering::Relaxed);
+        tasks.spawn("rollup upkeep", self.clone().keep_up(opened.clone()));
+        Ok(opened)
+    }
+
+    /// Gives each open partition its share of the memory for changed rows.
+    fn divide_memory(&self) {
+        let states = self.lock();
+        let share = Share { amount: self.shared.policy.share(states.len()), used_up: Arc::clone(&self.shared.used_up) };
+        states.values().for_each(|state| state.shared.lock().share = Some(share.clone()));
+    }
+
+    /// Does the upkeep of a partition that was just opened. After that of the last one, the store gives back what has become free.
+    async fn keep_up(self, state: PartitionState) {
+        let outcome = state.keep_up(&self.shared.upkeep).await;
+        let is_last = self.shared.upkeeps_left.fetch_sub(1, Ordering::Relaxed) == 1;
+        if let Err(error) = outcome {
+            return tracing::info!(partition = state.id().0, %error, "the stored rollups were not verified and packed");
+        }
+        if !is_last {
+            return;
+        }
+        let _turn = self.shared.upkeep.lock().await;
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
+        let compact = move || shared.rows.compact(shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes));
+        match tasks.blocking(compact).await {
+            Err(error) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
+                tasks.fail(format!("compacting the rollups failed: {error}"));
+            }
+            _ => tracing::info!("the stored rollups are verified and packed"),
+        }
+    }
+
+    /// Closes a partition, so that its state can no longer change rows. Waits for a write-out under way. While the returned guard
+    /// lives, none can begin. `None` if the partition was not open.
+    async fn close_partition(&self, id: PartitionId) -> Option<OwnedMutexGuard<()>> {
+        let state = self.lock().remove(&id)?;
+        self.divide_memory();
+        let exclusive = Arc::clone(&state.shared.writing).lock_owned().await;
+        state.shared.lock().condition = Condition::Closed;
+        Some(exclusive)
+    }
+
+    /// The state of a partition that is open.
+    pub fn find(&self, id: PartitionId) -> Option<PartitionState> {
+        self.lock().get(&id).cloned()
+    }
+
+    /// All partitions that are open, in ascending order.
+    pub fn partitions(&self) -> Vec<PartitionState> {
+        self.lock().values().cloned().collect()
+    }
+
+    /// Closes a partition and removes all its rows, because this node no longer has a replica of it. If the disk is full, some
+    /// rows may stay. After any other error the node stops, because all partitions share the store.
+    pub async fn remove_partition(&self, id: PartitionId) -> Result<(), Error> {
+        let _exclusive = self.close_partition(id).await;
+        let rows = Arc::clone(&self.shared.rows);
+        let removed = self.shared.environment.tasks.blocking(move || {
+            rows.finish_interrupted()?;
+            let losses = rows.losses();
+            // The first row names the current generation. Without it, rows that a crash leaves behind do not count.
+            let (from, to) = (keys::current(id), keys::partition_end(id));
+            while remove_some(&*rows, &from, &to)? > 0 {}
+            Ok::<_, Error>(flush_since(&*rows, losses)?)
+        });
+        removed.await.inspect_err(|error| match error {
+            Error::Rows(error) if is_exhausted(error) => {}
+            error => self.shared.environment.tasks.fail(format!("removing rollups failed: {error}")),
+        })
+    }
+
+    /// Writes out all partitions that have changed; durable on return. Returns the number of rows.
+    pub async fn write_out(&self) -> Result<usize, Error> {
+        self.write_out_of(lock_rows(self.partitions()).await).await
+    }
+
+    /// Asks for a write-out soon, so that the log can be purged. Cheap, may be called often.
+    pub fn request_write_out(&self) {
+        self.shared.requested.notify_one();
+    }
+
+    /// Removes erased rollups from the rows of all partitions, as far as that is possible now.
+    pub async fn sweep(&self) {
+        for state in self.partitions() {
+            if let Err(error) = state.sweep().await {
+                tracing::info!(partition = state.id().0, %error, "erased rollups were not swept now");
+            }
+        }
+    }
+
+    /// If rows were removed since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
+    /// repeats, also after a restart, until [`Store::end_scrub`] is called. `StorageFull` if there is no room for the copy.
+    pub async fn begin_scrub(&self) -> io::Result<bool> {
+        let _turn = self.shared.upkeep.lock().await;
+        self.with_rows(|shared| {
+            if !remains::begin_scrub(&*shared.rows)? {
+                return Ok(false);
+            }
+            let free_bytes = shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes);
+            if shared.rows.scrub(free_bytes)? { Ok(true) } else { Err(io::ErrorKind::StorageFull.into()) }
+        })
+        .await
+    }
+
+    /// Notes that no other file has these bytes either.
+    pub async fn end_scrub(&self) -> io::Result<()> {
+        self.with_rows(|shared| remains::end_scrub(&*shared.rows)).await
+    }
+
+    /// Removes stores that were moved aside more than a week ago, if anything was ever erased: they may still have it.
+    pub async fn remove_asides(&self) -> io::Result<()> {
+        if self.partitions().iter().all(|state| state.account().erased == 0) {
+            return Ok(());
+        }
+        let (rows, environment) = (Arc::clone(&self.shared.rows), &self.shared.environment);
+        let before_ms = environment.clock.stamp_ms().saturating_sub(ASIDE_MS);
+        environment.tasks.blocking(move || rows.remove_asides(before_ms)).await
+    }
+
+    /// Changes the rows on a thread for blocking work. Any error but a full disk stops the node.
+    async fn with_rows<T: Send + 'static>(&self, work: fn(&StoreShared) -> io::Result<T>) -> io::Result<T> {
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
+        tasks.blocking(move || work(&shared)).await.inspect_err(|error| {
+            if !is_exhausted(error) && !self.shared.is_closing.load(Ordering::Relaxed) {
+                tasks.fail(format!("scrubbing the rollups failed: {error}"));
+            }
+        })
+    }
+
+    /// Whether the last write-out found the disk full.
+    pub fn is_disk_full(&self) -> bool {
+        self.shared.is_disk_full.load(Ordering::Relaxed)
+    }
+
+    /// Writes out all partitions and closes the files.
+    pub async fn close(&self) -> Result<(), Error> {
+        let written = self.write_out().await;
+        self.shared.is_closing.store(true, Ordering::Relaxed);
+        for state in self.partitions() {
+            self.close_partition(state.id()).await;
+        }
+        let rows = Arc::clone(&self.shared.rows);
+        let closed = self.shared.environment.tasks.blocking(move || rows.close()).await;
+        written?;
+        Ok(closed?)
+    }
+
+    async fn write_out_of(&self, states: Vec<Exclusive>) -> Result<usize, Error> {
+        let begin = Instant::now();
+        let rows = write_out(states).await?;
+        if rows > 0 {
+            self.shared.metrics.rows_written.inc_by(rows as u64);
+            self.shared.metrics.write_out_seconds.observe(begin.elapsed().as_secs_f64());
+        }
+        Ok(rows)
+    }
+
+    /// Writes out what is due, until the node stops. On a full disk it tries again later: memory and the log still have what
+    /// could not be written.
+    async fn run_write_outs(&self) {
+        loop {
+            let is_requested = tokio::select! {
+                biased;
+                () = self.shared.requested.notified() => true,
+                () = self.shared.used_up.notified() => false,
+                () = tokio::time::sleep(LOOK_INTERVAL) => false,
+            };
+            let (now, policy) = (Instant::now(), &self.shared.policy);
+            let states = self.partitions();
+            let dirty: usize = states.iter().map(|state| state.backlog().dirty_rows).sum();
+            self.shared.metrics.dirty_rows.set(dirty as u64);
+            let partitions = states.len();
+            let is_wanted = is_requested || self.is_disk_full();
+            let is_due = |state: &PartitionState| is_wanted || policy.is_due(&state.backlog(), partitions, now);
+            let due = states.into_iter().filter(is_due).collect();
+            match self.write_out_of(try_lock_rows(due).await).await {
+                Ok(0) if dirty > 0 => {}
+                Ok(_) => self.shared.is_disk_full.store(false, Ordering::Relaxed),
+                Err(Error::Rows(error)) if is_exhausted(&error) => {
+                    self.shared.is_disk_full.store(true, Ordering::Relaxed);
+                    tracing::error!(%error, "rollups were not written out now; it is tried again");
+                    history::record(Observation::StoreDiskFull);
+                    tokio::time::sleep(LOOK_INTERVAL * 10).await;
+                }
+                Err(error) => {
+                    self.shared.environment.tasks.fail(format!("writing out rollups failed: {error}"));
+                    return;
+                }
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionState>> {
+        lock(&self.shared.partitions)
+    }
+}
+
+impl StoreShared {
+    fn open_state(&self, id: PartitionId) -> Result<PartitionState, Error> {
+        self.rows.finish_interrupted()?;
+        let (rows, environment) = (Arc::clone(&self.rows), self.environment.clone());
+        PartitionState::open(id, rows, environment, self.sketch.clone(), Limits::default())
+    }
+}
+
+fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics) -> io::Result<Arc<dyn RowStore>> {
+    let (disk, now_ms) = (&environment.disk, environment.clock.now_ms());
+    let (damage, directory) = (Damage::of_store(environment), Path::new(DIRECTORY));
+    if damage.is_known()? {
+        tracing::error!(
+            "the row store was found damaged before; it is moved aside and rebuilt from the log and from peers"
+        );
+        metrics.rebuilds.inc();
+        match engine {
+            Engine::Sled { data_directory, .. } => {
+                opening::move_aside(&data_directory.join(directory), now_ms, "damaged")?;
+            }
+            Engine::Journal => journal::move_aside(&**disk, directory, now_ms, "damaged")?,
+        }
+        damage.forget()?;
+    }
+    let (rows, was_moved_aside): (Arc<dyn RowStore>, bool) = match engine {
+        Engine::Sled { data_directory, cache_bytes } => {
+            let rows = SledRows::open(&data_directory.join(directory), now_ms, *cache_bytes)?;
+            let was_moved_aside = rows.was_moved_aside();
+            (Arc::new(GuardedRows { rows, damage }), was_moved_aside)
+        }
+        Engine::Journal => {
+            let rows = JournalRows::open(Arc::clone(disk), directory, now_ms)?;
+            let was_moved_aside = rows.was_moved_aside();
+            (Arc::new(rows), was_moved_aside)
+        }
+    };
+    metrics.rebuilds.inc_by(u64::from(was_moved_aside));
+    Ok(rows)
+}

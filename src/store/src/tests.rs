@@ -1,0 +1,10 @@
+//! Tests of the module as a whole.
+
+mod blocks;
+mod crashes;
+pub(crate) mod disk;
+mod erasures;
+mod reads;
+mod replicas;
+mod store;
+mod world;

@@ -1,0 +1,73 @@
+//! `hourmark bench`: puts load on a cluster and checks that it counted every event.
+//!
+//! ```text
+//!   Workload or Replay ── events ──▶ bodies, Truth ──▶ Drive ──▶ cluster ──▶ Report
+//!                                                 └──────▶ verify: every answer against Truth
+//! ```
+//!
+//! Bodies are built before the clock starts and sent over plain connections, so that the client takes little of the CPU time
+//! that it may share with the cluster.
+
+mod arguments;
+mod body;
+mod drive;
+mod fsync;
+mod ingest;
+mod latency;
+mod load;
+mod local;
+mod process;
+mod query;
+mod random;
+mod replay;
+mod report;
+mod spawn;
+mod truth;
+mod verify;
+mod wire;
+mod workload;
+
+pub use arguments::Arguments;
+
+use arguments::Command;
+use cluster::environment::{Entropy as _, SystemEntropy};
+use hourmark_cli::failure::{Exit, Failure, Outcome};
+use hourmark_cli::output;
+use spawn::Cluster;
+
+/// Runs the benchmark that the arguments ask for.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    match &arguments.command {
+        Some(Command::Query(questions)) => query::run(questions).await,
+        Some(Command::Local(local)) => local::run(local).await,
+        None => run_events(arguments).await,
+    }
+}
+
+async fn run_events(arguments: &Arguments) -> Outcome {
+    let run = SystemEntropy.next_u64();
+    if let Some(path) = &arguments.save {
+        return arguments.save(path, run);
+    }
+    let load = arguments.load(run)?;
+    let report = match arguments.spawn.spawn {
+        Some(nodes) => {
+            arguments
+                .spawn
+                .with(nodes, |cluster| async move { ingest::run(arguments, &cluster, load, run).await })
+                .await?
+        }
+        None => {
+            let cluster = Cluster::running(&arguments.connection)?;
+            ingest::run(arguments, &cluster, load, run).await?
+        }
+    };
+    output::print(&report.text(arguments.output.format()))?;
+    match &report.verified {
+        Some(verdict) if verdict.wrong > 0 => {
+            let message = format!("{} answers are wrong:\n  {}", verdict.wrong, verdict.differences.join("\n  "));
+            Err(Failure::new(Exit::Failed, message))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,173 @@
+//! A minimal HTTP connection: it takes little CPU time, because the client shares the machine with the cluster.
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use cluster::Secret;
+use cluster::environment::{Network as _, Stream, TcpNetwork};
+use hourmark_client::{Credentials, Encrypter};
+use std::io::{self, IoSlice};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+/// Limit for connecting.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Limit for an answer: longer than a node lets a request wait.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Bodies up to this size are copied behind their head, which is cheaper than a write of two slices.
+const COPIED_BYTES_MAX: usize = 4096;
+/// Limit for the head of an answer.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
+
+/// A connection that is kept open.
+pub struct Wire {
+    stream: Box<dyn Stream>,
+    received: BytesMut,
+}
+
+/// An answer.
+#[derive(Debug)]
+pub struct Answer {
+    /// The HTTP status.
+    pub status: u16,
+    /// The body.
+    pub body: Bytes,
+}
+
+/// What all connections need for a secured cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Protection {
+    tls: Option<Encrypter>,
+    key: Option<Secret>,
+}
+
+impl Protection {
+    /// TLS is spoken to all servers if any of them is `https`.
+    pub fn new(servers: &[String], credentials: &Credentials) -> Protection {
+        let is_https = servers.iter().any(|url| url.starts_with("https://"));
+        Protection { tls: is_https.then(|| credentials.encrypter()), key: credentials.key.clone() }
+    }
+
+    /// Puts the key before the empty line that ends a head.
+    pub fn add_key(&self, head: &mut Vec<u8>) {
+        if let Some(key) = &self.key {
+            head.truncate(head.len() - "\r\n".len());
+            ["authorization: Bearer ", key.reveal(), "\r\n\r\n"]
+                .iter()
+                .for_each(|part| head.extend_from_slice(part.as_bytes()));
+        }
+    }
+}
+
+impl Wire {
+    /// Connects to `host:port`.
+    pub async fn connect(address: &str, protection: &Protection) -> io::Result<Wire> {
+        let mut stream = timeout(CONNECT_TIMEOUT, TcpNetwork.connect(address)).await??;
+        if let Some(tls) = &protection.tls {
+            let (host, _) = address.rsplit_once(':').unwrap_or_default();
+            stream = timeout(CONNECT_TIMEOUT, tls.encrypt(host, stream)).await??;
+        }
+        Ok(Wire { stream, received: BytesMut::with_capacity(8 * 1024) })
+    }
+
+    /// Sends a request and reads its answer. `head` ends with an empty line and contains the length of the body. After an
+    /// error the connection must not be used again.
+    pub async fn ask(&mut self, head: &mut Vec<u8>, body: &[u8]) -> io::Result<Answer> {
+        timeout(ANSWER_TIMEOUT, async {
+            if body.len() <= COPIED_BYTES_MAX {
+                head.extend_from_slice(body);
+                self.stream.write_all(head).await?;
+            } else {
+                self.write(head, body).await?;
+            }
+            self.stream.flush().await?;
+            self.answer().await
+        })
+        .await?
+    }
+
+    async fn write(&mut self, mut head: &[u8], body: &[u8]) -> io::Result<()> {
+        while !head.is_empty() {
+            let written = self.stream.write_vectored(&[IoSlice::new(head), IoSlice::new(body)]).await?;
+            if written > head.len() {
+                return self.stream.write_all(&body[written - head.len()..]).await;
+            }
+            head.advance(written);
+        }
+        self.stream.write_all(body).await
+    }
+
+    async fn answer(&mut self) -> io::Result<Answer> {
+        let (status, head_bytes, body_bytes) = loop {
+            if let Some(head) = parse_head(&self.received)? {
+                break head;
+            }
+            self.read().await?;
+        };
+        self.received.reserve(head_bytes + body_bytes);
+        while self.received.len() < head_bytes + body_bytes {
+            self.read().await?;
+        }
+        self.received.advance(head_bytes);
+        Ok(Answer { status, body: self.received.split_to(body_bytes).freeze() })
+    }
+
+    async fn read(&mut self) -> io::Result<()> {
+        self.received.reserve(1024);
+        match self.stream.read_buf(&mut self.received).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Status, length of the head and length of the body, once the whole head has arrived.
+fn parse_head(received: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
+    let invalid = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
+    let Some(end) = received.windows(4).position(|four| four == b"\r\n\r\n") else {
+        let is_endless = received.len() > HEAD_BYTES_MAX;
+        return if is_endless { Err(invalid("the answer's head has no end")) } else { Ok(None) };
+    };
+    let head = std::str::from_utf8(&received[..end]).map_err(|_| invalid("the answer's head is no text"))?;
+    let mut lines = head.split("\r\n");
+    let status = lines.next().and_then(|line| line.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok());
+    let length = lines.find_map(|line| {
+        let (name, value) = line.split_once(':')?;
+        name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse().ok())?
+    });
+    let status = status.ok_or_else(|| invalid("the answer is not HTTP/1.1"))?;
+    let length = length.ok_or_else(|| invalid("the answer does not tell its length"))?;
+    Ok(Some((status, end + 4, length)))
+}
+
+/// Extracts `host:port` from a server's URL.
+pub fn address(url: &str) -> Result<String, String> {
+    let rest = url.strip_prefix("http://").or(url.strip_prefix("https://")).unwrap_or(url);
+    let address = rest.strip_suffix('/').unwrap_or(rest);
+    let is_host = |host: &str| !host.is_empty() && !host.contains('/');
+    let is_address = address.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
+    match is_address && !url.contains('@') {
+        true => Ok(address.to_owned()),
+        false => Err(format!("{:?} is not like http://host:port", hourmark_client::without_secret(url))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heads_are_read_once_they_are_whole() {
+        let text = b"HTTP/1.1 200 OK\r\nContent-Length: 12\r\nx: y\r\n\r\nhello";
+        assert_eq!(parse_head(text).unwrap(), Some((200, 45, 12)));
+        assert_eq!(parse_head(&text[..40]).unwrap(), None);
+        assert!(parse_head(b"HTTP/1.1 200 OK\r\n\r\n").is_err());
+        assert!(parse_head(b"hello\r\n\r\n").is_err());
+    }
+
+    #[test]
+    fn servers_are_hosts_with_ports() {
+        assert_eq!(address("http://127.0.0.1:3600/").as_deref(), Ok("127.0.0.1:3600"));
+        assert_eq!(address("node:1").as_deref(), Ok("node:1"));
+        assert!(address("http://node").is_err() && address("https://user:secret@node:1").is_err());
+    }
+}

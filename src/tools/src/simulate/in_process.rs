@@ -1,0 +1,79 @@
+//! Runs a plan in this process.
+
+use super::arguments::Arguments;
+use super::node;
+use super::watchdog::Watchdog;
+use hourmark_cli::failure::{Exit, Failure, Outcome};
+use hourmark_cli::output;
+use hourmark_cli::output::Format;
+use hourmark_cli::process::tell;
+use simulation::schedule::{Plan, file};
+use simulation::{Recording, Report};
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::rc::Rc;
+
+/// Runs a plan and prints its outcome.
+pub fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
+    if let Some(path) = &arguments.save {
+        write(path, &file::write(plan))?;
+    }
+    let sink = arguments.trace.as_deref().map(create).transpose()?;
+    let watching = Recording { is_verbose: arguments.verbose, keeps_timeline: arguments.html.is_some(), sink };
+    // A verbose run may wait for a pager that reads its output.
+    let watchdog = (!arguments.verbose).then(Watchdog::start).transpose()?;
+    let (report, marks) = simulation::run(plan, &(Rc::new(node::start) as simulation::StartNode), watching);
+    drop(watchdog);
+    if let Some(path) = &arguments.html {
+        write(path, &simulation::page(plan, &report, &marks))?;
+    }
+    if arguments.output.format() == Format::Json {
+        let line = serde_json::to_string(&report).expect("reports hold nothing that JSON cannot");
+        output::print(&(line + "\n"))?;
+        return outcome(arguments, plan, &report);
+    }
+    output::print(&line(&report))?;
+    if !report.held() && !arguments.verbose {
+        tell(report.last_lines.join("\n"));
+    }
+    outcome(arguments, plan, &report)
+}
+
+/// Fails with the command that repeats the run, if an invariant was violated.
+fn outcome(arguments: &Arguments, plan: &Plan, report: &Report) -> Outcome {
+    if report.held() {
+        return Ok(());
+    }
+    let message = format!("{}\nTo see it again: {}", violation(report), arguments.command_again(plan));
+    Err(Failure::new(Exit::Failed, message))
+}
+
+/// Describes a run in one line.
+pub fn line(report: &Report) -> String {
+    let Report { scenario, seed, trace, records, simulated_s, acked_events, retried, faults, .. } = report;
+    let outcome = match &report.violated {
+        None => "held".to_owned(),
+        Some(invariant) => format!("BROKEN {invariant}"),
+    };
+    format!(
+        "{scenario} {seed}: {outcome}; {faults} faults, {simulated_s:.1} s simulated, {acked_events} events acked, {retried} \
+         requests sent again, trace {trace} of {records} records\n"
+    )
+}
+
+/// Describes the violation.
+pub fn violation(report: &Report) -> String {
+    let invariant = report.violated.as_deref().unwrap_or("nothing");
+    format!("{} {}: {invariant} does not hold: {}", report.scenario, report.seed, report.detail)
+}
+
+/// Writes a file that the user asked for.
+pub fn write(path: &Path, text: &str) -> Outcome {
+    std::fs::write(path, text).map_err(|error| Failure::io(format!("writing {}", path.display()), &error))
+}
+
+fn create(path: &Path) -> Result<Box<dyn Write>, Failure> {
+    let file =
+        std::fs::File::create(path).map_err(|error| Failure::io(format!("creating {}", path.display()), &error))?;
+    Ok(Box::new(BufWriter::new(file)))
+}

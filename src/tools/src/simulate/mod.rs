@@ -1,0 +1,102 @@
+//! `hourmark simulate`: runs clusters in a simulated world.
+//!
+//! A run needs a process of its own to give the trace of its seed (tokio numbers its tasks per process). So for several runs
+//! this command starts itself several times.
+
+mod arguments;
+mod campaign;
+mod child_process;
+mod determinism;
+mod in_process;
+mod node;
+mod seeds;
+mod shrink;
+mod watchdog;
+
+pub use arguments::Arguments;
+
+use hourmark_cli::failure::{Exit, Failure, Outcome};
+use hourmark_cli::output;
+use hourmark_cli::output::{Format, Table};
+use hourmark_cli::runtime::block_on;
+use simulation::scenarios::SCENARIOS;
+use simulation::schedule::{Plan, file};
+
+/// Limit for the runs of a campaign, whose plans are all in memory.
+const RUNS_MAX: usize = 100_000;
+
+/// Runs what the arguments ask for.
+pub fn run(arguments: &Arguments) -> Outcome {
+    if arguments.list {
+        return list(arguments.output.format());
+    }
+    if !cfg!(feature = "planted-bugs") && std::env::var_os("HOURMARK_PLANT").is_some() {
+        let what = "HOURMARK_PLANT is set, but this build has no planted bugs: in a checkout, run \
+                    `cargo run --features planted-bugs -- simulate` with the same flags";
+        return Err(Failure::new(Exit::Usage, what));
+    }
+    if arguments.runs > 1 && arguments.seed.is_range() {
+        return Err(Failure::new(Exit::Usage, "--runs counts from one --seed on: give one seed, or the range alone"));
+    }
+    let plans = plans(arguments)?;
+    let single = match &plans[..] {
+        [single] => Some(single),
+        _ => None,
+    };
+    if single.is_none() && (arguments.html.is_some() || arguments.save.is_some() || arguments.trace.is_some()) {
+        return Err(Failure::new(Exit::Usage, "--html, --save and --trace are for one run: give one --seed"));
+    }
+    match single {
+        Some(plan) if arguments.shrink => block_on(shrink::run(arguments, plan)),
+        Some(plan) if !arguments.check_determinism => in_process::run(arguments, plan),
+        _ if arguments.shrink => Err(Failure::new(Exit::Usage, "--shrink is for one run: give one --seed")),
+        _ => block_on(campaign::run(arguments, plans)),
+    }
+}
+
+/// Makes the plans to run.
+fn plans(arguments: &Arguments) -> Result<Vec<Plan>, Failure> {
+    let mut plans = Vec::new();
+    if let Some(path) = &arguments.schedule {
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| Failure::io(format!("reading --schedule {}", path.display()), &error))?;
+        let plan = file::read(&text);
+        plans.push(plan.map_err(|error| Failure::new(Exit::Usage, format!("--schedule {}: {error}", path.display())))?);
+    } else {
+        let chosen =
+            SCENARIOS.iter().filter(|scenario| arguments.scenario == "all" || arguments.scenario == scenario.name);
+        for scenario in chosen {
+            plans.extend(arguments.seed.all(arguments.runs).take(RUNS_MAX + 1).map(scenario.plan));
+            if plans.len() > RUNS_MAX {
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("one campaign has {RUNS_MAX} runs at most: give fewer seeds"),
+                ));
+            }
+        }
+    }
+    for plan in &mut plans {
+        plan.nodes = arguments.nodes.unwrap_or(plan.nodes);
+        plan.validate().map_err(|error| Failure::new(Exit::Usage, error))?;
+    }
+    Ok(plans)
+}
+
+fn list(format: Format) -> Outcome {
+    let mut table = Table::new(["kind", "name", "about"]);
+    let mut row =
+        |kind: &str, name: &str, about: &str| table.rows.push([kind, name, about].map(str::to_owned).to_vec());
+    SCENARIOS.iter().for_each(|scenario| row("scenario", scenario.name, scenario.about));
+    simulation::INVARIANTS.iter().for_each(|(name, source)| row("invariant", name, source));
+    simulation::coverage::SITUATIONS.iter().for_each(|situation| row("situation", situation.name, situation.about));
+    match format {
+        Format::Table => output::print(&table.to_text()),
+        Format::Csv => output::print(&table.to_csv()),
+        Format::Json => output::print(&output::json(&as_objects(&table))),
+    }
+}
+
+fn as_objects(table: &Table) -> Vec<serde_json::Value> {
+    let object = |row: &Vec<String>| table.header.iter().cloned().zip(row.iter().cloned().map(Into::into)).collect();
+    table.rows.iter().map(object).map(serde_json::Value::Object).collect()
+}
