@@ -9,7 +9,7 @@ use crate::membership::machine;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Replica};
 use crate::router::{CallError, Target};
-use crate::start;
+use crate::startup;
 use crate::status::Status;
 use bytes::Bytes;
 use cluster_base::environment::Environment;
@@ -45,7 +45,7 @@ impl Cluster {
         host: Arc<dyn Host>,
     ) -> BoxFuture<'static, Result<Cluster, Error>> {
         // An `async fn` is compiled anew in each crate that awaits it, with all that it reaches: here, all of openraft.
-        Box::pin(async { start::start(environment, config, host).await.map(|node| Cluster { node }) })
+        Box::pin(async { startup::start(environment, config, host).await.map(|node| Cluster { node }) })
     }
 
     /// This node's number.

@@ -78,7 +78,7 @@ pub struct Config {
     /// How long a request to another node may stay without an answer before the connection counts as dead. Default 3 s:
     /// far above a slow fsync of a full window of appends.
     pub stall_timeout: Duration,
-    /// How often nodes report to each other what they lead, and how often the steward checks whether something has to change.
+    /// How often nodes report to each other what they lead, and how often the controller checks whether something has to change.
     /// Default 500 ms.
     pub report_interval: Duration,
     /// After how long without a message a node counts as not alive. Default 2.5 s: five reports.

@@ -11,38 +11,30 @@
 //!                                                ▼                           ▼
 //!                                     StateMachine::apply on every replica of the partition
 //!
-//!   membership: group 0, of which every node is a member, decides which nodes there are and what each holds; the steward does it
+//!   membership: group 0, of which every node is a member, decides which nodes there are and what each holds; the controller does it
 //! ```
 //!
 //! The modules from the top down; each uses only those below it:
 //!
-//! - `cluster`, `access`: the interface. `start`: from a data directory to a running node. `rejoin`: asking the others before a restart.
-//! - `requests`: what other nodes ask. `admission`: letting a node in. `announce`: telling them a new address. `space`: purging idle groups.
-//! - `hosting`: opening and closing replicas. `level`: what all members understand. `encryption`: the end of plain text.
-//! - `steward`: changing the members and leaders of groups.
+//! - `cluster`, `access`: the interface. `startup`: from a data directory to a running node.
+//! - `requests`: dispatches the requests of other nodes.
+//! - `control`: admits nodes, opens and closes replicas, and changes the members and leaders of groups.
 //! - `router`: appends and calls to the right node.
 //! - `node`: the replicas of this node, and what it knows of the others (`status`).
 //! - `membership`: the metadata group's state, and how a node enters the cluster.
 //! - `partition`: a replica as leader and follower. `raft`: consensus, by openraft.
 //! - `envelope`, `message`, [`transport`]: how nodes talk to each other.
 //! - [`log`]: the write-ahead log of all groups.
-//! - [`listener`]: accepts connections for all protocols. [`tls`]: certificates. `secret`: keys and tokens.
-//! - `state_machine`: what the product supplies. [`environment`]: network, disk, clock, random numbers, tasks.
-//! - `history`: typed observations for a simulator. `ids`.
-
-#![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
+//! - [`listener`]: accepts connections for all protocols. [`tls`]: certificates.
+//! - The crate `hourmark-cluster-base`, which is re-exported here: [`StateMachine`], [`environment`], [`history`] and identifiers.
 
 mod access;
-mod admission;
-mod announce;
 mod cluster;
 mod config;
-mod encryption;
+mod control;
 mod envelope;
 mod error;
 #[doc(hidden)]
-mod hosting;
-mod level;
 pub mod listener;
 pub mod log;
 mod membership;
@@ -50,13 +42,10 @@ mod message;
 mod node;
 mod partition;
 mod raft;
-mod rejoin;
 mod requests;
 mod router;
-mod space;
-mod start;
+mod startup;
 mod status;
-mod steward;
 pub mod tls;
 pub mod transport;
 

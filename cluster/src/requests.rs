@@ -1,5 +1,6 @@
 //! Requests of other nodes: which part of this node answers which kind.
 
+use crate::control::{admission, controller};
 use crate::log::Log;
 use crate::membership::command::Command;
 use crate::membership::incarnations::{Incarnations, SILENCE_MAX};
@@ -13,7 +14,7 @@ use crate::transport::{
     Directory, Handler, Identity, Incarnation, IncarnationRefusal, IncarnationWatch, Lane, Peer, Reply, Request,
     Roster as _,
 };
-use crate::{admission, envelope, message, steward};
+use crate::{envelope, message};
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
 use cluster_base::{ClusterId, GroupId, NodeId};
@@ -173,7 +174,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
             tasks.spawn("forward", node.clone().serve_forwarded(request, reply));
         }
         (message::REPORT, Peer::Node(from)) => {
-            if let Ok((report, log, address, build, progress)) = steward::decode_report(&request.header) {
+            if let Ok((report, log, address, build, progress)) = controller::decode_report(&request.header) {
                 node.incarnations.note_log(from, log);
                 node.reports.note_build(from, build);
                 progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));

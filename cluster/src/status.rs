@@ -76,7 +76,7 @@ pub struct PartitionStatus {
 pub struct Report {
     /// The partitions that it leads and serves.
     pub led: Vec<LedReport>,
-    /// Whether its disk has room. The steward moves leadership away from a node without.
+    /// Whether its disk has room. The controller moves leadership away from a node without.
     pub accepts_appends: bool,
     /// The purges that its log needs and cannot do, because its state is not durable that far: partitions, each with the last entry
     /// to purge.

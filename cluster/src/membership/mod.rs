@@ -12,7 +12,7 @@
 //! - [`reconcile`]: the next step of a group's members towards what is wanted, pure.
 //! - [`silence`]: how long nodes have been silent; [`readiness`]: how long they have been ready to lead, pure.
 //!
-//! [`crate::steward`] brings all this about.
+//! [`crate::control::controller`] brings all this about.
 
 pub mod addresses;
 pub mod answering;

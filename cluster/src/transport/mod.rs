@@ -27,9 +27,9 @@ mod reply;
 mod server;
 mod shared;
 mod stats;
-mod stranger;
 #[cfg(test)]
 mod tests;
+mod unknown_peer;
 mod writer;
 
 pub use frame::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
@@ -42,7 +42,7 @@ pub use message::{
 };
 pub use reply::Reply;
 pub use stats::TransportStats;
-pub use stranger::{call_stranger, try_certificates};
+pub use unknown_peer::{call_stranger, try_certificates};
 
 use cluster_base::NodeId;
 use cluster_base::environment::{Environment, Listener, lock};

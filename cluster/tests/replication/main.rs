@@ -200,7 +200,7 @@ fn reads_behind_a_barrier_see_what_was_acknowledged_anywhere() {
     };
     for number in 0..20 {
         let appended = nodes[number as usize % 3].append(3, number).unwrap();
-        // The steward may move leaders meanwhile; every node that passes the barrier has all entries.
+        // The controller may move leaders meanwhile; every node that passes the barrier has all entries.
         let (leader, offsets) = loop {
             let leader = eventual_leader(&nodes, 3);
             match barriers(leader) {

@@ -291,7 +291,7 @@ async fn place(node: &Arc<Node>) {
 pub async fn propose(node: &Arc<Node>, command: &Command) {
     let deadline = Instant::now() + STEP_TIMEOUT;
     if let Err(error) = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
-        tracing::debug!(%error, ?command, "a step of the steward was not decided");
+        tracing::debug!(%error, ?command, "a step of the controller was not decided");
     }
 }
 
@@ -367,7 +367,7 @@ fn handovers(
 }
 
 impl Node {
-    /// Serves the steward's request to hand a partition over.
+    /// Serves the controller's request to hand a partition over.
     pub async fn serve_hand_over(self: Arc<Self>, request: Request, reply: Reply) {
         if let (Ok(ask), Some(partition)) = (envelope::decode::<HandOver>(&request.header), request.group.partition()) {
             self.hand_over(partition, ask.to).await;

@@ -4,11 +4,11 @@
 //! certificate itself, so that a wrong file cannot shut its node out, and writes down the names that it has seen.
 
 use crate::config::Config;
+use crate::control::controller;
 use crate::membership::command::Command;
 use crate::membership::protection::{JoinToken, invitation};
 use crate::membership::state::State;
 use crate::node::Node;
-use crate::steward;
 use crate::transport::try_certificates;
 use cluster_base::history::{self, Observation};
 use cluster_base::{GroupId, NodeId, PROTECTION_LEVEL, SecretHash, Standing};
@@ -29,7 +29,7 @@ pub async fn run(node: Arc<Node>) {
             match certified(&node, &state).await {
                 Ok(certified) => {
                     let invitations = invitations(&node, &state);
-                    steward::propose(&node, &Command::Encrypt { certified, invitations }).await;
+                    controller::propose(&node, &Command::Encrypt { certified, invitations }).await;
                     if node.state().protection.is_encrypted() {
                         tracing::info!("all nodes have certificates: plain text between them is refused from now on");
                         history::record(Observation::EncryptionEnforced);

@@ -1,10 +1,10 @@
 //! Tells the other nodes where this one is now, and learns where they are.
 
+use crate::control::controller;
 use crate::membership::command::Command;
 use crate::membership::join::{self, Answer, Ask};
 use crate::membership::state::State;
 use crate::node::Node;
-use crate::steward;
 use cluster_base::GroupId;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub async fn announce(node: Arc<Node>) {
         let command = Command::UpdateNode { id: node.id(), node: node.address.clone() };
         let outcome = tokio::select! {
             biased;
-            outcome = steward::propose_until_decided(&node, &command) => outcome,
+            outcome = controller::propose_until_decided(&node, &command) => outcome,
             never = learn_addresses(&node) => match never {},
         };
         tracing::info!(?outcome, "told the cluster where this node is now");

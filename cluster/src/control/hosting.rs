@@ -1,11 +1,11 @@
 //! Opens and closes this node's replicas: open are those that the metadata group places here, and those that are still members of
 //! their group.
 
+use crate::control::controller;
 use crate::error::Error;
 use crate::node::{Node, Obstacle};
 use crate::partition::{self, FetchError, Replica};
 use crate::status::{LedReport, Report};
-use crate::steward;
 use bytes::Bytes;
 use cluster_base::environment::{Backoff, is_exhausted};
 use cluster_base::history::{self, Observation};
@@ -75,7 +75,7 @@ pub async fn open(node: &Arc<Node>, group: GroupId, machine: Arc<dyn StateMachin
     let opened = Replica::open(&node.context, group, machine, node.leaderships.clone()).await;
     let replica = opened.map_err(|source| Error::Open { group, source })?;
     node.insert_replica(group, replica.clone());
-    node.spawn("tend", steward::tend(node.clone(), replica.clone()));
+    node.spawn("tend", controller::tend(node.clone(), replica.clone()));
     Ok(replica)
 }
 

@@ -3,9 +3,9 @@
 //! Each node reports the level of its build. When all members have reported a higher one than the cluster has, the metadata's leader
 //! raises it. It never goes down, and a node below it is not let in, or stops.
 
+use crate::control::{controller, encryption};
 use crate::membership::command::Command;
 use crate::node::Node;
-use crate::{encryption, steward};
 use cluster_base::{GroupId, Standing};
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub async fn raise(node: &Arc<Node>) {
     let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
     if let Some(level) = common.filter(|common| *common > state.features.level) {
         tracing::info!(level, "all nodes understand a higher feature level");
-        steward::propose(node, &Command::RaiseLevel { level, members: state.members() }).await;
+        controller::propose(node, &Command::RaiseLevel { level, members: state.members() }).await;
     }
 }
 

@@ -1,6 +1,9 @@
 //! From a directory and a configuration to a node that serves.
 
+mod rejoin;
+
 use crate::config::{Config, ip_of};
+use crate::control::{announce, controller, encryption, hosting, level, space};
 use crate::error::Error;
 use crate::membership::answering::Answering;
 use crate::membership::command::{Command, NodeAddress, Outcome};
@@ -18,7 +21,6 @@ use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
 use crate::requests::RequestHandler;
 use crate::transport::{self, Gate, Limits, Transport};
-use crate::{announce, encryption, hosting, level, rejoin, space, steward};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
 use cluster_base::{ClusterId, GroupId, Host, NodeId, Standing, StateMachine};
@@ -110,7 +112,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         node.spawn("encryption", encryption::run(node.clone()));
     }
     // Groups that are open ack entries, so the others have to hear how far the log goes.
-    node.spawn("report", steward::report(node.clone()));
+    node.spawn("report", controller::report(node.clone()));
     // This starts before all partitions are open, which may take long: it lets open ones stand for election.
     node.spawn("space", space::run(node.clone()));
     let opening = unless_stopped(&node, hosting::open_all(&node, own.is_founding)).await?;
@@ -119,7 +121,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
         let member = Identity::Member { cluster: own.cluster, node: own.node };
         identity::write(&environment, member).await.map_err(disk("writing the identity"))?;
     }
-    node.spawn("decide", steward::decide(node.clone()));
+    node.spawn("decide", controller::decide(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
     node.spawn("announce", announce::announce(node.clone()));
     Ok(node)
@@ -364,7 +366,7 @@ async fn create_cluster(node: &Arc<Node>) -> Result<(), Error> {
         replication_factor: config.replication_factor,
         node: node.address.clone(),
     };
-    match steward::propose_until_decided(node, &command).await {
+    match controller::propose_until_decided(node, &command).await {
         Outcome::Done => Ok(()),
         outcome => Err(Error::Refused(format!("the cluster could not be made: {outcome:?}"))),
     }

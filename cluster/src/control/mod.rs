@@ -1,0 +1,9 @@
+//! The background tasks that move the cluster towards what its metadata says: members, replicas, leaders and feature level.
+
+pub mod admission;
+pub mod announce;
+pub mod controller;
+pub mod encryption;
+pub mod hosting;
+pub mod level;
+pub mod space;
