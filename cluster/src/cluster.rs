@@ -14,7 +14,7 @@ use crate::status::Status;
 use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
-use cluster_base::{ClusterId, GroupId, Host, NodeId, Offset, PartitionId, Standing, Term};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -187,10 +187,10 @@ impl Cluster {
     /// Moves a node's replicas to others (`true`), or lets it take its share again. `false` if there is no such node, or no other
     /// node to take them. On return this is decided; the status shows how far the replicas are.
     pub async fn drain_node(&self, id: NodeId, drains: bool, deadline: Instant) -> Result<bool, AppendError> {
-        let to = if drains { Standing::Draining } else { Standing::Active };
-        let usual = if drains { Standing::Active } else { Standing::Draining };
+        let to = if drains { NodeState::Draining } else { NodeState::Active };
+        let usual = if drains { NodeState::Active } else { NodeState::Draining };
         // This node may not know the other's current standing, so both are tried.
-        for from in [usual, Standing::Away] {
+        for from in [usual, NodeState::Away] {
             if self.decide(&Command::SetStanding { id, from, to }, deadline).await? {
                 return Ok(true);
             }

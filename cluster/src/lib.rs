@@ -52,6 +52,8 @@ pub mod transport;
 pub use access::Access;
 pub use cluster::Cluster;
 pub use cluster_base::*;
+// The released name.
+pub use cluster_base::NodeState as Standing;
 pub use config::{Build, Config, ip_of};
 pub use error::Error;
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};

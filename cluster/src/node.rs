@@ -12,7 +12,7 @@ use crate::raft::GroupContext;
 use crate::status::{LedReport, NodeStatus, PartitionStatus, Progress, Report, Reports, Status};
 use crate::transport::Transport;
 use cluster_base::environment::{Environment, lock, read_lock, write_lock};
-use cluster_base::{ClusterId, GroupId, Host, NodeId, Offset, PartitionId, Standing};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
@@ -116,7 +116,7 @@ impl Node {
     /// Whether it was removed for good, by its own metadata or by what others say.
     pub fn has_left(&self) -> bool {
         let state = self.state();
-        *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == Standing::Left)
+        *self.has_left.borrow() || state.nodes.get(&self.id()).is_some_and(|known| known.standing == NodeState::Left)
     }
 
     /// Notes that a node of another cluster has taken this one for a member.
@@ -218,7 +218,7 @@ impl Node {
     }
 
     /// All nodes, those that have left among them, and where each was last heard of.
-    pub fn known_nodes(&self) -> Vec<(NodeId, Standing, String)> {
+    pub fn known_nodes(&self) -> Vec<(NodeId, NodeState, String)> {
         let state = self.state();
         state.nodes.keys().map(|id| (*id, state.standing(*id), self.machine.address(*id).unwrap_or_default())).collect()
     }
@@ -275,7 +275,8 @@ impl Node {
     pub fn report(&self) -> Report {
         let led = self.replicas().into_iter().filter_map(|replica| self.led_report(&replica)).collect();
         let state = self.state();
-        let left = state.nodes.keys().copied().filter(|id| state.standing(*id) == Standing::Left && self.is_alive(*id));
+        let left =
+            state.nodes.keys().copied().filter(|id| state.standing(*id) == NodeState::Left && self.is_alive(*id));
         Report {
             led,
             accepts_appends: self.context.log.accepts_appends(),
@@ -316,7 +317,7 @@ impl Node {
     pub fn status(&self) -> Status {
         let state = self.state();
         let reports = self.all_reports();
-        let nodes = state.nodes.iter().filter(|(_, node)| node.standing != Standing::Left);
+        let nodes = state.nodes.iter().filter(|(_, node)| node.standing != NodeState::Left);
         let nodes = nodes.map(|(id, node)| NodeStatus {
             id: *id,
             name: node.address.name.clone(),

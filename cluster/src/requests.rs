@@ -4,7 +4,7 @@ use crate::control::{admission, controller};
 use crate::log::Log;
 use crate::membership::command::Command;
 use crate::membership::incarnations::{Incarnations, SILENCE_MAX};
-use crate::membership::join::{Answer, Ask};
+use crate::membership::join::{JoinRequest, JoinResponse};
 use crate::membership::machine::Machine;
 use crate::node::{Node, Obstacle};
 use crate::partition::Donors;
@@ -178,7 +178,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
                 node.incarnations.note_log(from, log);
                 node.reports.note_build(from, build);
                 progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));
-                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of an `Ask::Announce`.
+                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of an `JoinRequest::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
                 }
@@ -211,33 +211,35 @@ async fn answer_join(
     own: Option<Incarnation>,
     certificate: Option<Certificate>,
     header: &[u8],
-) -> Option<Answer> {
+) -> Option<JoinResponse> {
     let cluster = node.cluster;
     // Without a certificate it has not come through the gate, unless plain text is allowed.
     let is_proved =
         |id| certificate.as_ref().is_none_or(|it| node.trust.may_speak_as(Identity { cluster, node: id }, it));
-    Some(match envelope::decode::<Ask>(header).ok()? {
-        Ask::Enter { entry, node: new } => admission::answer(node, header, entry, new, certificate).await,
-        Ask::Announce { id, .. } | Ask::Rejoin { id, .. } if !is_proved(id) => Answer::NotNow,
-        Ask::Nodes { cluster: of } if of == cluster => {
+    Some(match envelope::decode::<JoinRequest>(header).ok()? {
+        JoinRequest::Enter { entry, node: new } => admission::answer(node, header, entry, new, certificate).await,
+        JoinRequest::Announce { id, .. } | JoinRequest::Rejoin { id, .. } if !is_proved(id) => JoinResponse::NotNow,
+        JoinRequest::Nodes { cluster: of } if of == cluster => {
             let reached = node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id));
-            Answer::Nodes(reached.collect())
+            JoinResponse::Nodes(reached.collect())
         }
-        Ask::Rejoin { cluster: of, id, address, incarnation } if of == cluster && id != node.id() => {
+        JoinRequest::Rejoin { cluster: of, id, address, incarnation } if of == cluster && id != node.id() => {
             answer_rejoin(node, own, id, &address, &incarnation)
         }
         // This node has not moved, nor has one that is connected: it must be another process with a copy of the data.
-        Ask::Announce { id, .. } if id == node.id() || node.incarnations.is_connected(id) => Answer::NotNow,
-        Ask::Announce { cluster: of, id, node: moved } if of == cluster => {
+        JoinRequest::Announce { id, .. } if id == node.id() || node.incarnations.is_connected(id) => {
+            JoinResponse::NotNow
+        }
+        JoinRequest::Announce { cluster: of, id, node: moved } if of == cluster => {
             node.machine.note_address(id, &moved.cluster);
             // It may be this very node that a leader needs: its address is known now, and need not be decided on yet.
             if node.leader_of(GroupId::METADATA).is_none() || node.state().cluster.is_none() {
-                return Some(Answer::NotNow);
+                return Some(JoinResponse::NotNow);
             }
             let deadline = Instant::now() + admission::DECISION_TIMEOUT;
             admission::decide(node, &Command::UpdateNode { id, node: moved }, deadline).await
         }
-        Ask::Announce { .. } | Ask::Rejoin { .. } | Ask::Nodes { .. } => Answer::Refused,
+        JoinRequest::Announce { .. } | JoinRequest::Rejoin { .. } | JoinRequest::Nodes { .. } => JoinResponse::Refused,
     })
 }
 
@@ -248,16 +250,16 @@ fn answer_rejoin(
     id: NodeId,
     address: &str,
     incarnation: &Incarnation,
-) -> Answer {
+) -> JoinResponse {
     let silent_for = node.transport().last_heard(id).map(|last| last.elapsed());
     if let Err(why) = node.incarnations.check(id, incarnation, silent_for) {
-        return Answer::MayNotRejoin(why);
+        return JoinResponse::MayNotRejoin(why);
     }
     node.machine.note_address(id, address);
     let log = &node.context.log;
     let committed = log.groups().into_iter().filter_map(|group| Some((group, log.group(group).state().committed?)));
     let restored = own.filter(|_| node.config().is_restored);
-    Answer::MayRejoin { nodes: node.known_nodes(), committed: committed.collect(), restored }
+    JoinResponse::MayRejoin { nodes: node.known_nodes(), committed: committed.collect(), restored }
 }
 
 /// Gives a chunk of a partition's state to a node that has lost its own.

@@ -7,7 +7,7 @@
 //! A leader that falls silent does not say so. What waits for it is sent to the next one as soon as this node knows of that.
 
 use crate::node::Node;
-use crate::partition::{AppendError, Appended, Refusal};
+use crate::partition::{AppendError, Appended, Rejection};
 use crate::transport::{CallError as TransportError, Lane, Reply, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
@@ -166,9 +166,9 @@ impl Node {
         // A leader that is cut off does not know it, and would wait for its majority until the deadline.
         match replica.append_here(None, payload, deadline.min(Instant::now() + ATTEMPT_MAX)).await {
             Ok(appended) => Ok(Attempt::Done(appended)),
-            Err(Refusal::NotLeader(leader)) => Ok(Attempt::Elsewhere(leader)),
-            Err(Refusal::Failed(AppendError::Unavailable | AppendError::Deadline)) => Ok(Attempt::Again),
-            Err(Refusal::Failed(error)) => Err(error),
+            Err(Rejection::NotLeader(leader)) => Ok(Attempt::Elsewhere(leader)),
+            Err(Rejection::Failed(AppendError::Unavailable | AppendError::Deadline)) => Ok(Attempt::Again),
+            Err(Rejection::Failed(error)) => Err(error),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use crate::config::Build;
 use cluster_base::environment::lock;
-use cluster_base::{ClusterId, LogPosition, NodeId, Offset, PartitionId, Standing, Term};
+use cluster_base::{ClusterId, LogPosition, NodeId, NodeState, Offset, PartitionId, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -43,7 +43,7 @@ pub struct NodeStatus {
     /// Whether a message of it has arrived lately.
     pub alive: bool,
     /// Whether it takes its share of partitions.
-    pub standing: Standing,
+    pub standing: NodeState,
     /// Its program; `None` until it has reported to this process.
     pub build: Option<Build>,
 }

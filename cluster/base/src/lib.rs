@@ -19,7 +19,7 @@ mod state_machine;
 
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 pub use limits::{PAYLOAD_BYTES_MAX, PROTECTION_LEVEL};
-pub use node_state::Standing;
+pub use node_state::NodeState;
 pub use secret::{Secret, SecretHash};
 pub use state_machine::{
     Begun, Committed, DeferredWork, Durable, HISTORY, Host, KeySource, Pace, Payload, ReaderPosition,

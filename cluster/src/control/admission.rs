@@ -3,7 +3,7 @@
 use crate::config::FIRST_LEVEL;
 use crate::envelope;
 use crate::membership::command::{Command, NodeAddress};
-use crate::membership::join::{Answer, Ask};
+use crate::membership::join::{JoinRequest, JoinResponse};
 use crate::membership::machine;
 use crate::membership::protection::{AuditRecord, invitation};
 use crate::node::Node;
@@ -16,22 +16,22 @@ use tokio::time::Instant;
 /// How long this node tries to get the metadata group's decision on a node that asks.
 pub const DECISION_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Answers an [`Ask::Enter`]. `header` has the question and what follows it; `certificate` is what the new node has shown.
+/// Answers an [`JoinRequest::Enter`]. `header` has the question and what follows it; `certificate` is what the new node has shown.
 pub async fn answer(
     node: &Arc<Node>,
     header: &[u8],
     entry: u128,
     new: NodeAddress,
     certificate: Option<Certificate>,
-) -> Answer {
-    let own = envelope::decode::<(Ask, u16)>(header).map_or(FIRST_LEVEL, |(_, level)| level);
-    let token = envelope::decode::<(Ask, u16, Option<String>)>(header).ok().and_then(|(.., token)| token);
+) -> JoinResponse {
+    let own = envelope::decode::<(JoinRequest, u16)>(header).map_or(FIRST_LEVEL, |(_, level)| level);
+    let token = envelope::decode::<(JoinRequest, u16, Option<String>)>(header).ok().and_then(|(.., token)| token);
     let (state, now_ms) = (node.state(), node.environment().clock.now_ms());
     let level = state.features.level;
     if own < level {
         tracing::warn!(address = new.cluster, own, level, "a node is too old for the cluster's feature level");
         // A build of the first level understands no other refusal.
-        return if own == FIRST_LEVEL { Answer::Refused } else { Answer::TooOld(level) };
+        return if own == FIRST_LEVEL { JoinResponse::Refused } else { JoinResponse::TooOld(level) };
     }
     let token = token.map(|token| SecretHash::of(token.as_bytes()));
     let name = certificate.and_then(|certificate| certificate.name);
@@ -42,9 +42,9 @@ pub async fn answer(
     };
     let command = match name.clone() {
         // The first node is still creating the cluster.
-        _ if state.cluster.is_none() => return Answer::NotNow,
-        Some(_) if !state.protection.is_encrypted() => return Answer::NotEncrypted,
-        Some(name) if is_taken(&name) => return Answer::NameTaken,
+        _ if state.cluster.is_none() => return JoinResponse::NotNow,
+        Some(_) if !state.protection.is_encrypted() => return JoinResponse::NotEncrypted,
+        Some(name) if is_taken(&name) => return JoinResponse::NameTaken,
         Some(name) => {
             let tokens = token.into_iter().chain([invitation(&new.cluster)]).collect();
             Command::AddCertifiedNode { entry, node: new.clone(), name, tokens, now_ms }
@@ -53,8 +53,8 @@ pub async fn answer(
     };
     let deadline = Instant::now() + DECISION_TIMEOUT;
     let id = match decide(node, &command, deadline).await {
-        Answer::Entered(id) if level >= PROTECTION_LEVEL => id,
-        Answer::Refused if name.is_some() => return Answer::NeedsToken,
+        JoinResponse::Entered(id) if level >= PROTECTION_LEVEL => id,
+        JoinResponse::Refused if name.is_some() => return JoinResponse::NeedsToken,
         answer => return answer,
     };
     let who = match (name, token) {
@@ -68,16 +68,16 @@ pub async fn answer(
     let record = AuditRecord { id: entry, at_ms: now_ms, who, from, node: node.id(), what, outcome };
     // Without its record the node has to ask again, which does no harm.
     match decide(node, &Command::Audit(record), deadline).await {
-        Answer::Noted => Answer::Entered(id),
-        _ => Answer::NotNow,
+        JoinResponse::Noted => JoinResponse::Entered(id),
+        _ => JoinResponse::NotNow,
     }
 }
 
 /// Has the metadata group decide.
-pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> Answer {
+pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> JoinResponse {
     match node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
-        Ok(appended) => machine::decode_outcome(&appended.answer).map_or(Answer::NotNow, Answer::of),
-        Err(_) => Answer::NotNow,
+        Ok(appended) => machine::decode_outcome(&appended.answer).map_or(JoinResponse::NotNow, JoinResponse::of),
+        Err(_) => JoinResponse::NotNow,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::control::controller;
 use crate::membership::command::Command;
-use crate::membership::join::{self, Answer, Ask};
+use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::state::State;
 use crate::node::Node;
 use cluster_base::GroupId;
@@ -23,7 +23,7 @@ pub async fn find_others(node: Arc<Node>) {
             return;
         }
         for address in node.config().join.iter().filter(|address| **address != node.address.cluster) {
-            let here = Ask::Announce { cluster: node.cluster, id: node.id(), node: node.address.clone() };
+            let here = JoinRequest::Announce { cluster: node.cluster, id: node.id(), node: node.address.clone() };
             let answered = join::ask(node.environment(), node.transport().gate(), address, &here, ROUND_INTERVAL).await;
             if let Ok((other, _)) = answered
                 && other.cluster == node.cluster
@@ -55,13 +55,13 @@ pub async fn announce(node: Arc<Node>) {
 /// Asks the nodes that this one reaches where the others are. If the metadata's leader has moved as well, neither of the two knows where
 /// the other is, and only a third node can tell.
 async fn learn_addresses(node: &Node) -> Infallible {
-    let question = Ask::Nodes { cluster: node.cluster };
+    let question = JoinRequest::Nodes { cluster: node.cluster };
     loop {
         sleep(ROUND_INTERVAL).await;
         for (_, _, address) in
             node.known_nodes().into_iter().filter(|(id, ..)| *id != node.id() && node.is_reached(*id))
         {
-            if let Ok((_, Answer::Nodes(others))) =
+            if let Ok((_, JoinResponse::Nodes(others))) =
                 join::ask(node.environment(), node.transport().gate(), &address, &question, ROUND_INTERVAL).await
             {
                 let missing = others.iter().filter(|(id, ..)| !node.is_reached(*id));

@@ -21,7 +21,7 @@ use crate::transport::{CallError, Lane, Reply, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
-use cluster_base::{GroupId, LogPosition, NodeId, PartitionId, Standing};
+use cluster_base::{GroupId, LogPosition, NodeId, NodeState, PartitionId};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
@@ -108,7 +108,7 @@ fn send_reports(node: &Node) -> Vec<impl Future<Output = (NodeId, Result<Respons
     let header = encode_report(node);
     let deadline = Instant::now() + node.config().stall_timeout;
     // A removed node needs the reports to learn that it was removed.
-    let is_there = |id: NodeId, known: &state::Node| known.standing != Standing::Left || node.is_alive(id);
+    let is_there = |id: NodeId, known: &state::Node| known.standing != NodeState::Left || node.is_alive(id);
     let state = node.state();
     let peers = state.nodes.iter().filter(|(id, known)| **id != node.id() && is_there(**id, known));
     let calls = peers.map(|(id, _)| {
@@ -265,16 +265,16 @@ fn next_standing(
     state: &State,
     silent: &BTreeSet<NodeId>,
     is_alive: impl Fn(NodeId) -> bool,
-) -> Option<(NodeId, Standing, Standing)> {
+) -> Option<(NodeId, NodeState, NodeState)> {
     let replicas = usize::from(state.cluster.as_ref()?.replication_factor);
-    let is_back = |id: &NodeId| state.standing(*id) == Standing::Away && is_alive(*id);
+    let is_back = |id: &NodeId| state.standing(*id) == NodeState::Away && is_alive(*id);
     if let Some(back) = state.members().into_iter().find(is_back) {
-        return Some((back, Standing::Away, Standing::Active));
+        return Some((back, NodeState::Away, NodeState::Active));
     }
     let takers = state.takers();
     let others = takers.iter().filter(|id| is_alive(**id)).count();
-    let gone = takers.into_iter().find(|id| silent.contains(id) && state.standing(*id) == Standing::Active)?;
-    (others >= replicas).then_some((gone, Standing::Active, Standing::Away))
+    let gone = takers.into_iter().find(|id| silent.contains(id) && state.standing(*id) == NodeState::Active)?;
+    (others >= replicas).then_some((gone, NodeState::Active, NodeState::Away))
 }
 
 /// Proposes a new placement if the nodes have changed.
@@ -316,7 +316,7 @@ pub async fn propose_until_decided(node: &Arc<Node>, command: &Command) -> Outco
 /// nothing.
 async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness: &Readiness) {
     let state = node.state();
-    let takes = |id: NodeId| state.standing(id) == Standing::Active;
+    let takes = |id: NodeId| state.standing(id) == NodeState::Active;
     // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
     let keeps_up = |partition, id| {
@@ -485,7 +485,7 @@ mod tests {
     fn a_silent_node_is_replaced_only_where_others_can_take_its_share() {
         let silent = BTreeSet::from([NodeId(2)]);
         let next = |state: &State| next_standing(state, &silent, |node| node != NodeId(2));
-        assert_eq!(next(&members(4, 3)), Some((NodeId(2), Standing::Active, Standing::Away)));
+        assert_eq!(next(&members(4, 3)), Some((NodeId(2), NodeState::Active, NodeState::Away)));
         assert_eq!(next(&members(3, 3)), None);
         assert_eq!(next_standing(&members(4, 3), &BTreeSet::new(), |_| true), None);
     }
@@ -493,10 +493,10 @@ mod tests {
     #[test]
     fn a_node_that_is_back_takes_a_share_again_but_one_that_drains_does_not() {
         for (standing, next) in
-            [(Standing::Away, Some((NodeId(2), Standing::Away, Standing::Active))), (Standing::Draining, None)]
+            [(NodeState::Away, Some((NodeId(2), NodeState::Away, NodeState::Active))), (NodeState::Draining, None)]
         {
             let mut state = members(4, 3);
-            state.apply(Command::SetStanding { id: NodeId(2), from: Standing::Active, to: standing });
+            state.apply(Command::SetStanding { id: NodeId(2), from: NodeState::Active, to: standing });
             assert_eq!(next_standing(&state, &BTreeSet::new(), |_| true), next);
         }
     }
@@ -504,7 +504,7 @@ mod tests {
     #[test]
     fn a_node_that_drains_does_not_vote_on_metadata() {
         let mut state = members(4, 3);
-        state.apply(Command::SetStanding { id: NodeId(1), from: Standing::Active, to: Standing::Draining });
+        state.apply(Command::SetStanding { id: NodeId(1), from: NodeState::Active, to: NodeState::Draining });
         let wanted = wanted(&state, GroupId::METADATA).unwrap();
         assert_eq!(wanted.voters, BTreeSet::from([NodeId(2), NodeId(3), NodeId(4)]));
         assert_eq!(wanted.learners, BTreeSet::from([NodeId(1)]));

@@ -9,7 +9,7 @@ use crate::status::{LedReport, Report};
 use bytes::Bytes;
 use cluster_base::environment::{Backoff, is_exhausted};
 use cluster_base::history::{self, Observation};
-use cluster_base::{GroupId, LogPosition, NodeId, PartitionId, Standing, StateMachine};
+use cluster_base::{GroupId, LogPosition, NodeId, NodeState, PartitionId, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -215,7 +215,7 @@ fn donors(node: &Node, partition: PartitionId) -> Vec<NodeId> {
     if !holders.is_empty() || !is_replicated {
         return holders;
     }
-    state.nodes.keys().copied().filter(|other| is_other(other) && state.standing(*other) != Standing::Left).collect()
+    state.nodes.keys().copied().filter(|other| is_other(other) && state.standing(*other) != NodeState::Left).collect()
 }
 
 async fn open_machine(node: &Arc<Node>, partition: PartitionId) -> Result<Arc<dyn StateMachine>, Error> {

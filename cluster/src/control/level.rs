@@ -6,7 +6,7 @@
 use crate::control::{controller, encryption};
 use crate::membership::command::Command;
 use crate::node::Node;
-use cluster_base::{GroupId, Standing};
+use cluster_base::{GroupId, NodeState};
 use std::sync::Arc;
 
 /// Raises the level whenever this node leads the metadata group and all members are ready for it.
@@ -26,7 +26,7 @@ pub async fn run(node: Arc<Node>) {
 pub async fn raise(node: &Arc<Node>) {
     let state = node.state();
     // A node that was removed may still hold replicas.
-    let present = state.nodes.keys().filter(|id| state.standing(**id) != Standing::Left || node.is_alive(**id));
+    let present = state.nodes.keys().filter(|id| state.standing(**id) != NodeState::Left || node.is_alive(**id));
     let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
     if let Some(level) = common.filter(|common| *common > state.features.level) {
         tracing::info!(level, "all nodes understand a higher feature level");

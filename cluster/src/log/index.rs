@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 
 /// Where a record is on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Location {
     /// The generation of its segment.
     pub generation: u64,
     /// The byte in the segment at which the record begins.
@@ -30,7 +30,7 @@ pub(super) struct Located {
     pub position: LogPosition,
     pub entry_kind: u8,
     pub length: u32,
-    pub place: Place,
+    pub place: Location,
     /// The payload, while it is cached.
     pub payload: Option<Bytes>,
 }
@@ -118,7 +118,7 @@ impl Group {
 
     /// Applies a change that [`Group::refusal`] has accepted and whose record is at `place`. Returns the bytes of cached payloads
     /// that it dropped.
-    pub fn apply(&mut self, change: Change, place: Place) -> usize {
+    pub fn apply(&mut self, change: Change, place: Location) -> usize {
         match change {
             Change::Entry { position, entry_kind, length, payload } => {
                 self.append(Located { position, entry_kind, length, place, payload });
@@ -249,7 +249,7 @@ mod tests {
         let mut group = Group::default();
         for (at, change) in changes.into_iter().enumerate() {
             assert_eq!(group.refusal(&change), None, "{change:?}");
-            group.apply(change, Place { generation: 1 + at as u64 / 3, at: at as u64, lsn: at as u64 });
+            group.apply(change, Location { generation: 1 + at as u64 / 3, at: at as u64, lsn: at as u64 });
         }
         group
     }
@@ -273,7 +273,7 @@ mod tests {
         assert!(group.refusal(&Change::Truncate(Some(position(2, 1)))).is_some(), "another term");
         assert!(group.refusal(&Change::Truncate(Some(position(2, 3)))).is_some(), "behind the end");
         assert!(group.is_noop(&Change::Truncate(Some(position(2, 2)))));
-        let place = Place { generation: 2, at: 0, lsn: 9 };
+        let place = Location { generation: 2, at: 0, lsn: 9 };
         assert_eq!(group.apply(Change::Truncate(Some(position(1, 0))), place), 10);
         assert_eq!((offsets(&group), group.state().last), (vec![0], Some(position(1, 0))));
         group.apply(Change::Truncate(None), place);
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn purging_beyond_the_end_moves_the_end() {
         let mut group = group([entry(1, 0), entry(1, 1)]);
-        let place = Place { generation: 2, at: 0, lsn: 9 };
+        let place = Location { generation: 2, at: 0, lsn: 9 };
         group.apply(Change::Purge(position(3, 7)), place);
         assert_eq!(group.state().last, Some(position(3, 7)));
         assert!(group.refusal(&Change::Truncate(None)).is_some(), "purged entries cannot be truncated");
@@ -297,7 +297,7 @@ mod tests {
         let mut group = group([entry(1, 0), entry(1, 1), entry(1, 2), entry(1, 3)]);
         assert_eq!(group.oldest_generation(), Some(1));
         assert_eq!(group.last_in(1).map(|entry| entry.position.offset), Some(Offset(2)));
-        group.apply(Change::Purge(position(1, 2)), Place { generation: 2, at: 9, lsn: 9 });
+        group.apply(Change::Purge(position(1, 2)), Location { generation: 2, at: 9, lsn: 9 });
         assert_eq!(group.oldest_generation(), Some(2));
     }
 
@@ -305,7 +305,7 @@ mod tests {
     fn what_a_state_record_promises_is_missed() {
         let state = GroupState { last: Some(position(1, 4)), ..GroupState::default() };
         let mut group = Group::restored(LogState { first: Offset(2), state });
-        let place = Place { generation: 2, at: 9, lsn: 9 };
+        let place = Location { generation: 2, at: 9, lsn: 9 };
         assert_eq!(group.missing(), Some((Offset(2), Offset(4))));
         group.apply(entry(1, 5), place);
         group.apply(Change::Purge(position(1, 3)), place);
@@ -329,7 +329,7 @@ mod tests {
         let (vote, dropped) = (Some(Bytes::from_static(b"v")), Some(position(2, 1)));
         assert_eq!(*group.state(), GroupState { vote, dropped, ..GroupState::default() });
         assert_eq!(group.refusal(&entry(4, 9)), None);
-        let place = Place { generation: 2, at: 9, lsn: 9 };
+        let place = Location { generation: 2, at: 9, lsn: 9 };
         assert!(!group.state().is_whole());
         group.apply(entry(1, 7), place);
         assert!(!group.state().is_whole(), "a longer log, of an older leadership");

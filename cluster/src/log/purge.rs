@@ -15,7 +15,7 @@
 
 use super::segment::{Draft, PIECE_BYTES, Segment, remove_temporary};
 use super::shared::Shared;
-use super::state::Chore;
+use super::state::SegmentJob;
 use cluster_base::environment::{Disk, is_exhausted};
 use cluster_base::history::{self, Observation};
 use std::io;
@@ -64,10 +64,10 @@ pub(super) async fn run(shared: &Arc<Shared>) {
 }
 
 /// Does a chore; returns the spare segment, if it made one.
-async fn work(shared: &Arc<Shared>, chore: Chore) -> io::Result<Option<Arc<Segment>>> {
+async fn work(shared: &Arc<Shared>, chore: SegmentJob) -> io::Result<Option<Arc<Segment>>> {
     let salt = shared.environment.entropy.next_u64();
     match chore {
-        Chore::Prepare(generation) => {
+        SegmentJob::Prepare(generation) => {
             let prepared = prepare(shared, generation, salt).await;
             if let Ok(Some(segment)) = prepared {
                 return Ok(Some(Arc::new(segment)));
@@ -75,7 +75,7 @@ async fn work(shared: &Arc<Shared>, chore: Chore) -> io::Result<Option<Arc<Segme
             let removed = blocking(shared, remove_temporary).await;
             prepared.and(removed).map(|()| None)
         }
-        Chore::Release(segment, generation) => {
+        SegmentJob::Release(segment, generation) => {
             let release =
                 move |disk: &dyn Disk, directory: &Path| Ok(release(disk, directory, segment, generation, salt));
             blocking(shared, release).await?.map_err(|(segment, error)| {

@@ -1,7 +1,7 @@
 //! Reading entries: from memory if they are cached, otherwise from their segment, where each checksum is checked.
 
 use super::index::Located;
-use super::record::{Flaw, Header, Kind, Record};
+use super::record::{Header, Kind, Record, RecordError};
 use super::segment::Segment;
 use super::shared::Shared;
 use bytes::Bytes;
@@ -74,7 +74,7 @@ fn fetch_from(segment: &Segment, entry: &Located, group: GroupId) -> io::Result<
     match segment.read(entry.place.at, entry.length)? {
         Ok((header, payload)) if expected(&header) => Ok(payload),
         other => {
-            let flaw = other.map_or_else(|flaw| flaw, |_| Flaw::Checksum);
+            let flaw = other.map_or_else(|flaw| flaw, |_| RecordError::Checksum);
             let place = format!("{} at byte {}", segment.path.display(), entry.place.at);
             Err(io::Error::new(io::ErrorKind::InvalidData, format!("log segment {place} is damaged: {flaw:?}")))
         }

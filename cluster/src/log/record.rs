@@ -87,7 +87,7 @@ pub(super) struct Header {
 
 /// Why bytes are not a valid record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Flaw {
+pub(super) enum RecordError {
     /// The record would end after the end of the segment.
     Length,
     /// It has another generation: it was not written for this segment.
@@ -135,19 +135,19 @@ pub(super) fn encode(header: &Header, salt: u64, payload: &[u8]) -> [u8; HEADER_
 }
 
 /// The record at the beginning of `bytes`, and its payload. Further bytes may follow.
-pub(super) fn decode(bytes: &[u8], salt: u64, generation: u64) -> Result<(Header, &[u8]), Flaw> {
-    let (head, rest) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or(Flaw::Length)?;
+pub(super) fn decode(bytes: &[u8], salt: u64, generation: u64) -> Result<(Header, &[u8]), RecordError> {
+    let (head, rest) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or(RecordError::Length)?;
     if u64_at(head, 8) != generation {
-        return Err(Flaw::Generation);
+        return Err(RecordError::Generation);
     }
     let length = u32_at(head, 0);
-    let payload = rest.get(..length as usize).ok_or(Flaw::Length)?;
+    let payload = rest.get(..length as usize).ok_or(RecordError::Length)?;
     if u32_at(head, 4) != checksum(head, salt, payload) {
-        return Err(Flaw::Checksum);
+        return Err(RecordError::Checksum);
     }
-    let kind = Kind::from_byte(head[34]).ok_or(Flaw::NewerVersion)?;
+    let kind = Kind::from_byte(head[34]).ok_or(RecordError::NewerVersion)?;
     if head[35] > 1 || head[37..40] != [0; 3] {
-        return Err(Flaw::NewerVersion);
+        return Err(RecordError::NewerVersion);
     }
     let header = Header {
         length,
@@ -317,8 +317,8 @@ mod tests {
             prop_assume!(salt != other);
             header.length = 3;
             let bytes = whole(&header, salt, b"abc");
-            prop_assert_eq!(decode(&bytes, other, header.generation), Err(Flaw::Checksum));
-            prop_assert_eq!(decode(&bytes, salt, header.generation ^ 1), Err(Flaw::Generation));
+            prop_assert_eq!(decode(&bytes, other, header.generation), Err(RecordError::Checksum));
+            prop_assert_eq!(decode(&bytes, salt, header.generation ^ 1), Err(RecordError::Generation));
         }
 
         #[test]

@@ -21,8 +21,8 @@
 //! early versions of this program forgot a segment that could not be removed on a full disk, and went on removing the next ones.
 
 use super::error::Error;
-use super::index::{Change, Group, Place};
-use super::record::{self, Flaw, Header, Kind};
+use super::index::{Change, Group, Location};
+use super::record::{self, Header, Kind, RecordError};
 use super::segment::{self, FIRST_RECORD, Segment};
 use bytes::Bytes;
 use cluster_base::GroupId;
@@ -190,7 +190,7 @@ impl Replay {
             let at = self.end.position;
             let (header, payload) = match record::decode(&buffer[at as usize..], segment.salt, segment.generation) {
                 Ok((header, payload)) if header.lsn == self.end.lsn => (header, payload),
-                Err(Flaw::NewerVersion) => return Err(newer(segment, at)),
+                Err(RecordError::NewerVersion) => return Err(newer(segment, at)),
                 _ => return Ok(beginning),
             };
             // The states come first in a segment. With the last of them, which has another subkind, it has begun.
@@ -201,7 +201,7 @@ impl Replay {
             if has_only_states {
                 beginning = if header.subkind == record::MORE_STATES { Beginning::Torn } else { Beginning::Whole };
             }
-            let place = Place { generation: segment.generation, at, lsn: header.lsn };
+            let place = Location { generation: segment.generation, at, lsn: header.lsn };
             let applied = self.apply(&header, payload, place);
             applied.map_err(|reason| damaged(segment, at, format!("group {}: {reason}", header.group.0)))?;
             if header.kind != Kind::Mark {
@@ -212,7 +212,7 @@ impl Replay {
         }
     }
 
-    fn apply(&mut self, header: &Header, payload: &[u8], place: Place) -> Result<(), String> {
+    fn apply(&mut self, header: &Header, payload: &[u8], place: Location) -> Result<(), String> {
         let change = match (header.kind, header.position) {
             (Kind::Mark, _) => return Ok(()),
             (Kind::State, _) => return self.apply_state(header.group, payload),
@@ -260,7 +260,7 @@ impl Replay {
 fn first_lsn(segment: &Segment, buffer: &[u8]) -> Result<u64, Error> {
     match record::decode(&buffer[FIRST_RECORD as usize..], segment.salt, segment.generation) {
         Ok((header, _)) if segment.generation > 1 || header.lsn == 1 => Ok(header.lsn),
-        Err(Flaw::NewerVersion) => Err(newer(segment, FIRST_RECORD)),
+        Err(RecordError::NewerVersion) => Err(newer(segment, FIRST_RECORD)),
         _ if segment.generation == 1 => Ok(1),
         // The segment before it was removed only after this one's beginning had been synced.
         _ => Err(damaged(segment, FIRST_RECORD, "its first record, which had been synced, cannot be read".into())),
@@ -292,7 +292,7 @@ fn remains(segment: &Segment, buffer: &[u8], from: u64, end: End, last: &Segment
                 );
                 return Err(damaged(last, end.position, reason));
             }
-            Err(Flaw::NewerVersion) => return Err(newer(segment, at)),
+            Err(RecordError::NewerVersion) => return Err(newer(segment, at)),
             _ => {}
         }
         let until = (at + record::HEADER_BYTES as u64).min(segment.bytes);

@@ -20,7 +20,7 @@
 //! A file has the name `next.tmp` while it is created or recycled. If a crash leaves such a file, it is removed when the log opens.
 
 use super::error::Error;
-use super::record::{self, Flaw, HEADER_BYTES, Header, u32_at, u64_at};
+use super::record::{self, HEADER_BYTES, Header, RecordError, u32_at, u64_at};
 use bytes::Bytes;
 use cluster_base::environment::{Access, BLOCK_BYTES, Disk, File, is_exhausted};
 use std::io::{self, IoSlice};
@@ -191,12 +191,12 @@ impl Segment {
     }
 
     /// The record at `at`, whose payload has `length` bytes; checked.
-    pub fn read(&self, at: u64, length: u32) -> io::Result<Result<(Header, Bytes), Flaw>> {
+    pub fn read(&self, at: u64, length: u32) -> io::Result<Result<(Header, Bytes), RecordError>> {
         let mut buffer = vec![0; HEADER_BYTES + length as usize];
         self.file.read_at(&mut buffer, at)?;
         let header = match record::decode(&buffer, self.salt, self.generation) {
             Ok((header, payload)) if payload.len() == length as usize => header,
-            Ok(_) => return Ok(Err(Flaw::Length)),
+            Ok(_) => return Ok(Err(RecordError::Length)),
             Err(flaw) => return Ok(Err(flaw)),
         };
         Ok(Ok((header, Bytes::from(buffer).slice(HEADER_BYTES..))))

@@ -12,7 +12,7 @@
 //! While there is no spare, the last bytes of the current segment are reserved for records that are not entries: votes must be
 //! saved on a full disk, too.
 
-use super::index::{Change, Group, Located, Place};
+use super::index::{Change, Group, Located, Location};
 use super::record::{self, Header, Kind};
 use super::segment::{Done, Draft, FIRST_RECORD, Queued, Segment};
 use bytes::Bytes;
@@ -50,7 +50,7 @@ pub struct NeededPurge {
 }
 
 /// Something to do for the segment files, see purge.rs.
-pub(super) enum Chore {
+pub(super) enum SegmentJob {
     /// No record in this segment is needed any more. Recycle it as this generation, or remove it.
     Release(Arc<Segment>, Option<u64>),
     /// Create a segment of this generation.
@@ -304,7 +304,7 @@ impl State {
     }
 
     /// What is to be done for the segment files, if anything.
-    pub fn next_chore(&mut self) -> Option<Chore> {
+    pub fn next_chore(&mut self) -> Option<SegmentJob> {
         let next = self.spares.back().unwrap_or(self.current()).generation + 1;
         if self.has_release() {
             let oldest = *self.segments.keys().next().expect("a log has a segment");
@@ -312,9 +312,9 @@ impl State {
             let is_fit = self.spares.len() < self.bounds.spares_max
                 && segment.bytes == self.bounds.segment_bytes
                 && oldest >= self.scrub_below;
-            return Some(Chore::Release(segment, is_fit.then_some(next)));
+            return Some(SegmentJob::Release(segment, is_fit.then_some(next)));
         }
-        self.spares.is_empty().then_some(Chore::Prepare(next))
+        self.spares.is_empty().then_some(SegmentJob::Prepare(next))
     }
 
     /// Whether half of the current segment is in use. By then the next one should be there: records take at most a quarter of a
@@ -423,9 +423,9 @@ impl State {
         position: Option<LogPosition>,
         payload: Bytes,
         done: Option<Done>,
-    ) -> Place {
+    ) -> Location {
         let segment = Arc::clone(self.current());
-        let place = Place { generation: segment.generation, at: self.position, lsn: self.next_lsn };
+        let place = Location { generation: segment.generation, at: self.position, lsn: self.next_lsn };
         let length = u32::try_from(payload.len()).expect("payloads are bounded by the segment");
         let generation = segment.generation;
         let header = Header { length, generation, lsn: place.lsn, synced: 0, group, kind, subkind, position };

@@ -2,7 +2,7 @@
 
 use super::protection::{AuditRecord, JoinToken};
 use bytes::Bytes;
-use cluster_base::{ClusterId, NodeId, PartitionId, SecretHash, Standing};
+use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,9 +53,9 @@ pub enum Command {
         /// Which one.
         id: NodeId,
         /// Its standing now.
-        from: Standing,
-        /// Its new standing; not [`Standing::Left`].
-        to: Standing,
+        from: NodeState,
+        /// Its new standing; not [`NodeState::Left`].
+        to: NodeState,
     },
     /// Raises the feature level. Needs level 2 of all members.
     RaiseLevel {

@@ -1,8 +1,8 @@
 //! How a new node gets its cluster: a member of one lets it in, or it creates one together with other new nodes.
 
-use super::answering::Answering;
 use super::command::NodeAddress;
-use super::join::{Answer, Ask, ask};
+use super::founding_responder::FoundingResponder;
+use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
@@ -40,11 +40,12 @@ pub async fn enter(
     config: &Config,
     entry: u128,
     node: &NodeAddress,
-    answering: &Answering,
+    answering: &FoundingResponder,
     host: &dyn Host,
 ) -> Result<Entrance, String> {
     let own = config.build.feature_level;
-    let question = (Ask::Enter { entry, node: node.clone() }, own, config.join_token.as_ref().map(Secret::reveal));
+    let question =
+        (JoinRequest::Enter { entry, node: node.clone() }, own, config.join_token.as_ref().map(Secret::reveal));
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
     let mut last_reason = String::new();
     let mut agreed_since = None;
@@ -55,25 +56,25 @@ pub async fn enter(
         // Ask every node; one member that lets this node in is enough.
         for address in config.join.iter().filter(|address| **address != node.cluster) {
             match ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await {
-                Ok((member, Answer::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
-                Ok((member, Answer::Refused)) => {
+                Ok((member, JoinResponse::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
+                Ok((member, JoinResponse::Refused)) => {
                     return Err(format!("cluster {} at {address} does not let this node in", member.cluster));
                 }
-                Ok((_, Answer::TooOld(level))) => {
+                Ok((_, JoinResponse::TooOld(level))) => {
                     return Err(format!(
                         "this build has feature level {own}, and is too old for the cluster of {address}, which has {level}"
                     ));
                 }
-                Ok((_, Answer::NeedsToken)) => return Err(needs_token(config, address)),
-                Ok((_, Answer::NotEncrypted)) => {
+                Ok((_, JoinResponse::NeedsToken)) => return Err(needs_token(config, address)),
+                Ok((_, JoinResponse::NotEncrypted)) => {
                     missing = Some(format!("not all nodes of the cluster of {address} have a certificate yet"));
                 }
-                Ok((_, Answer::NameTaken)) => {
+                Ok((_, JoinResponse::NameTaken)) => {
                     missing = Some(format!(
                         "a node of the cluster of {address} has a certificate with the same name as this one's"
                     ));
                 }
-                Ok((_, Answer::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
+                Ok((_, JoinResponse::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
                 Ok(_) => {
                     let why = "it needs most of its nodes, with their data";
                     missing = Some(format!("the cluster of {address} cannot let this node in yet: {why}"));
@@ -115,7 +116,7 @@ fn needs_token(config: &Config, address: &str) -> String {
 
 /// Listens whether nodes of a cluster call this one, before it creates a cluster of its own. They do if it was one of them and has lost
 /// its directory: it would then take events that they never see.
-pub async fn check_nobody_calls(answering: &Answering, wait: Duration, host: &dyn Host) -> Result<(), String> {
+pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, host: &dyn Host) -> Result<(), String> {
     host.starting("listening whether nodes of a cluster call this one, before it creates one");
     let until = Instant::now() + wait;
     while Instant::now() < until {

@@ -9,14 +9,14 @@ use super::founding::NewNode;
 use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
 use crate::{envelope, message};
 use cluster_base::environment::Environment;
-use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, Standing};
+use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, NodeState};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// What is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+pub enum JoinRequest {
     /// A node wants to enter. Its feature level and its join token follow the question, where builds of the first level do not look.
     Enter { entry: u128, node: NodeAddress },
     /// A member says where it is now.
@@ -29,7 +29,7 @@ pub enum Ask {
 
 /// What a member answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum JoinResponse {
     /// The node belongs to the cluster now, with this id.
     Entered(NodeId),
     /// The address is noted.
@@ -43,14 +43,14 @@ pub enum Answer {
     /// Nothing is known against that incarnation. With all nodes and where they were last heard of, what the member has committed, and its
     /// own incarnation if it was started with `--restored`.
     MayRejoin {
-        nodes: Vec<(NodeId, Standing, String)>,
+        nodes: Vec<(NodeId, NodeState, String)>,
         committed: Vec<(GroupId, LogPosition)>,
         restored: Option<Incarnation>,
     },
     /// That incarnation would be refused.
     MayNotRejoin(IncarnationRefusal),
     /// The nodes that the member reaches, and where.
-    Nodes(Vec<(NodeId, Standing, String)>),
+    Nodes(Vec<(NodeId, NodeState, String)>),
     /// The cluster has this feature level, which is above that of the node.
     TooOld(u16),
     /// The node has a certificate, and some members have none yet: ask again.
@@ -61,29 +61,29 @@ pub enum Answer {
     NameTaken,
 }
 
-impl Answer {
+impl JoinResponse {
     /// The answer for an outcome of the metadata group.
-    pub fn of(outcome: Outcome) -> Answer {
+    pub fn of(outcome: Outcome) -> JoinResponse {
         match outcome {
-            Outcome::Node(id) => Answer::Entered(id),
-            Outcome::Done | Outcome::Revision(_) => Answer::Noted,
-            Outcome::Refused => Answer::Refused,
+            Outcome::Node(id) => JoinResponse::Entered(id),
+            Outcome::Done | Outcome::Revision(_) => JoinResponse::Noted,
+            Outcome::Refused => JoinResponse::Refused,
         }
     }
 }
 
-/// Sends one member an [`Ask`]. Returns who it is, and its answer.
+/// Sends one member an [`JoinRequest`]. Returns who it is, and its answer.
 pub async fn ask(
     environment: &Environment,
     gate: &Gate,
     address: &str,
     ask: &impl Serialize,
     timeout: Duration,
-) -> Result<(Identity, Answer), String> {
+) -> Result<(Identity, JoinResponse), String> {
     let header = envelope::encode(ask);
     let request = Request { kind: message::JOIN, group: GroupId::METADATA, header, body: Vec::new() };
     let answered = call_stranger(environment, gate, address, request, Instant::now() + timeout).await;
     let (identity, response) = answered.map_err(|error: CallError| error.to_string())?;
-    let answer: Answer = envelope::decode(&response.header).map_err(|error| error.to_string())?;
+    let answer: JoinResponse = envelope::decode(&response.header).map_err(|error| error.to_string())?;
     Ok((identity, answer))
 }

@@ -290,7 +290,7 @@ mod tests {
     use super::*;
     use crate::membership::command::NodeAddress;
     use crate::membership::protection::{AuditRecord, JoinToken};
-    use cluster_base::{ClusterId, Offset, PartitionId, SecretHash, Standing, Term};
+    use cluster_base::{ClusterId, NodeState, Offset, PartitionId, SecretHash, Term};
     use std::collections::BTreeMap;
 
     fn address(name: &str) -> NodeAddress {
@@ -311,7 +311,7 @@ mod tests {
             ("add-node", Command::AddNode { entry: 300, node: address("b") }),
             ("update-node", Command::UpdateNode { id: NodeId(2), node: address("c") }),
             ("place", Command::Place { base: 1, placement }),
-            ("set-standing", Command::SetStanding { id: NodeId(2), from: Standing::Active, to: Standing::Draining }),
+            ("set-standing", Command::SetStanding { id: NodeId(2), from: NodeState::Active, to: NodeState::Draining }),
             ("remove-node", Command::RemoveNode { id: NodeId(1) }),
         ]
     }

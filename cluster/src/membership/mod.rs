@@ -15,12 +15,12 @@
 //! [`crate::control::controller`] brings all this about.
 
 pub mod addresses;
-pub mod answering;
 pub mod command;
 pub mod directory;
 pub mod enter;
 pub mod file;
 pub mod founding;
+pub mod founding_responder;
 pub mod identity;
 pub mod incarnation;
 pub mod incarnations;

@@ -9,7 +9,7 @@ use super::command::{Command, NodeAddress, Outcome};
 use super::protection::Protection;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
-use cluster_base::{ClusterId, NodeId, PartitionId, SecretHash, Standing};
+use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ pub struct Node {
     /// The entry number that it asked with; 0 for the first node.
     pub entry: u128,
     /// Whether it belongs to the cluster, and should hold partitions.
-    pub standing: Standing,
+    pub standing: NodeState,
 }
 
 impl State {
@@ -88,7 +88,7 @@ impl State {
             Command::AddNode { .. } if self.protection.is_encrypted() => Outcome::Refused,
             Command::AddNode { entry, node } => self.add_node(entry, node),
             Command::UpdateNode { id, node } => match self.nodes.get_mut(&id) {
-                Some(known) if known.standing != Standing::Left => {
+                Some(known) if known.standing != NodeState::Left => {
                     known.address = node;
                     Outcome::Done
                 }
@@ -140,24 +140,24 @@ impl State {
 
     /// The nodes that have not left.
     pub fn members(&self) -> BTreeSet<NodeId> {
-        self.nodes.iter().filter(|(_, node)| node.standing != Standing::Left).map(|(id, _)| *id).collect()
+        self.nodes.iter().filter(|(_, node)| node.standing != NodeState::Left).map(|(id, _)| *id).collect()
     }
 
     /// The nodes that should hold partitions: the active ones, or all members if none is active.
     pub fn takers(&self) -> BTreeSet<NodeId> {
-        let active = self.nodes.iter().filter(|(_, node)| node.standing == Standing::Active);
+        let active = self.nodes.iter().filter(|(_, node)| node.standing == NodeState::Active);
         let active: BTreeSet<NodeId> = active.map(|(id, _)| *id).collect();
         if active.is_empty() { self.members() } else { active }
     }
 
     /// A node's standing; unknown nodes count as having left.
-    pub fn standing(&self, node: NodeId) -> Standing {
-        self.nodes.get(&node).map_or(Standing::Left, |node| node.standing)
+    pub fn standing(&self, node: NodeId) -> NodeState {
+        self.nodes.get(&node).map_or(NodeState::Left, |node| node.standing)
     }
 
     /// The partitions that a node should hold: none once it has left, whatever the placement still says.
     pub fn placed_on(&self, node: NodeId) -> Vec<PartitionId> {
-        let is_member = self.standing(node) != Standing::Left;
+        let is_member = self.standing(node) != NodeState::Left;
         let placed = self.placement.iter().filter(|(_, nodes)| is_member && nodes.contains(&node));
         placed.map(|(partition, _)| *partition).collect()
     }
@@ -171,7 +171,7 @@ impl State {
         }
         let first = NodeId(1);
         self.cluster = Some(info);
-        self.nodes.insert(first, Node { address: node, entry: 0, standing: Standing::Active });
+        self.nodes.insert(first, Node { address: node, entry: 0, standing: NodeState::Active });
         self.slots = (0..SLOTS).map(|slot| PartitionId((slot % usize::from(partitions)) as u16)).collect();
         self.placement = (0..partitions).map(|partition| (PartitionId(partition), vec![first])).collect();
         self.placement_version = 1;
@@ -183,7 +183,7 @@ impl State {
             return Outcome::Refused;
         }
         if let Some((id, known)) = self.nodes.iter_mut().find(|(_, node)| node.entry == entry) {
-            if known.standing == Standing::Left {
+            if known.standing == NodeState::Left {
                 return Outcome::Refused;
             }
             known.address = address;
@@ -191,7 +191,7 @@ impl State {
         }
         let last = self.nodes.last_key_value().map_or(0, |(id, _)| id.0);
         let id = NodeId(last + 1);
-        self.nodes.insert(id, Node { address, entry, standing: Standing::Active });
+        self.nodes.insert(id, Node { address, entry, standing: NodeState::Active });
         Outcome::Node(id)
     }
 
@@ -218,16 +218,16 @@ impl State {
         let is_last = self.members() == BTreeSet::from([id]);
         match self.nodes.get_mut(&id) {
             Some(node) if !is_last => {
-                node.standing = Standing::Left;
+                node.standing = NodeState::Left;
                 Outcome::Done
             }
             _ => Outcome::Refused,
         }
     }
 
-    fn set_standing(&mut self, id: NodeId, from: Standing, to: Standing) -> Outcome {
-        let is_last = self.takers() == BTreeSet::from([id]) && to != Standing::Active;
-        let is_for_good = from == Standing::Left || to == Standing::Left;
+    fn set_standing(&mut self, id: NodeId, from: NodeState, to: NodeState) -> Outcome {
+        let is_last = self.takers() == BTreeSet::from([id]) && to != NodeState::Active;
+        let is_for_good = from == NodeState::Left || to == NodeState::Left;
         match self.nodes.get_mut(&id) {
             Some(node) if !is_for_good && node.standing == to => Outcome::Done,
             Some(node) if !is_for_good && node.standing == from && !is_last => {
@@ -338,12 +338,12 @@ mod tests {
         let mut state = created();
         state.apply(Command::AddNode { entry: 5, node: address("b") });
         let set = |id, from, to| Command::SetStanding { id: NodeId(id), from, to };
-        assert_eq!(state.apply(set(1, Standing::Active, Standing::Draining)), Outcome::Done);
+        assert_eq!(state.apply(set(1, NodeState::Active, NodeState::Draining)), Outcome::Done);
         assert_eq!((state.takers(), state.members().len()), (BTreeSet::from([NodeId(2)]), 2));
         // A standing that has changed meanwhile stays, and one node has to hold the partitions.
-        assert_eq!(state.apply(set(1, Standing::Away, Standing::Active)), Outcome::Refused);
-        assert_eq!(state.apply(set(2, Standing::Active, Standing::Away)), Outcome::Refused);
-        assert_eq!(state.apply(set(1, Standing::Draining, Standing::Active)), Outcome::Done);
+        assert_eq!(state.apply(set(1, NodeState::Away, NodeState::Active)), Outcome::Refused);
+        assert_eq!(state.apply(set(2, NodeState::Active, NodeState::Away)), Outcome::Refused);
+        assert_eq!(state.apply(set(1, NodeState::Draining, NodeState::Active)), Outcome::Done);
         assert_eq!(state.takers().len(), 2);
     }
 
@@ -352,10 +352,10 @@ mod tests {
         let mut state = created();
         state.apply(Command::AddNode { entry: 5, node: address("b") });
         let set = |from, to| Command::SetStanding { id: NodeId(2), from, to };
-        assert_eq!(state.apply(set(Standing::Active, Standing::Left)), Outcome::Refused);
+        assert_eq!(state.apply(set(NodeState::Active, NodeState::Left)), Outcome::Refused);
         state.apply(Command::RemoveNode { id: NodeId(2) });
-        assert_eq!(state.apply(set(Standing::Left, Standing::Active)), Outcome::Refused);
-        assert_eq!(state.standing(NodeId(2)), Standing::Left);
+        assert_eq!(state.apply(set(NodeState::Left, NodeState::Active)), Outcome::Refused);
+        assert_eq!(state.standing(NodeId(2)), NodeState::Left);
     }
 
     #[test]

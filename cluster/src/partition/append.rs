@@ -47,7 +47,7 @@ pub enum AppendError {
 
 /// Why this node did not append an entry as the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     /// It does not lead; another node may, if it is known. Nothing was appended.
     NotLeader(Option<NodeId>),
     /// As in [`AppendError`].
@@ -61,8 +61,8 @@ impl Replica {
     /// are what lets the log shrink again.
     pub async fn propose(&self, term: Term, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
         self.append_here(Some(term), payload, deadline).await.map_err(|refusal| match refusal {
-            Refusal::NotLeader(_) => AppendError::NotLeading,
-            Refusal::Failed(error) => error,
+            Rejection::NotLeader(_) => AppendError::NotLeading,
+            Rejection::Failed(error) => error,
         })
     }
 
@@ -73,13 +73,13 @@ impl Replica {
         term: Option<Term>,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<Appended, Refusal> {
+    ) -> Result<Appended, Rejection> {
         let context = &self.inner.context;
         if payload.len() > context.payload_bytes_max() {
-            return Err(Refusal::Failed(AppendError::TooLarge));
+            return Err(Rejection::Failed(AppendError::TooLarge));
         }
         if !self.inner.machine.admits(&payload) {
-            return Err(Refusal::Failed(AppendError::NotAdmitted));
+            return Err(Rejection::Failed(AppendError::NotAdmitted));
         }
         loop {
             let has_room = match term {
@@ -87,19 +87,19 @@ impl Replica {
                 None => context.log.accepts_appends(),
             };
             if !has_room {
-                return Err(Refusal::Failed(AppendError::DiskFull));
+                return Err(Rejection::Failed(AppendError::DiskFull));
             }
             match self.submit(term, payload.clone(), deadline).await? {
                 Ok(written) => return Ok(Appended { offset: written.offset, answer: written.answer }),
-                Err(WriteError::NotLeader(leader)) => return Err(Refusal::NotLeader(leader)),
+                Err(WriteError::NotLeader(leader)) => return Err(Rejection::NotLeader(leader)),
                 Err(WriteError::Unknown | WriteError::Stopped) => {
-                    return Err(Refusal::Failed(AppendError::Unavailable));
+                    return Err(Rejection::Failed(AppendError::Unavailable));
                 }
                 Err(WriteError::NotNow) => {}
             }
             let retry = Instant::now() + RETRY;
             if retry >= deadline {
-                return Err(Refusal::Failed(AppendError::Deadline));
+                return Err(Rejection::Failed(AppendError::Deadline));
             }
             sleep_until(retry).await;
         }
@@ -112,12 +112,12 @@ impl Replica {
         term: Option<Term>,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<Result<Written, WriteError>, Refusal> {
+    ) -> Result<Result<Written, WriteError>, Rejection> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
         // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
         let units = if term.is_some() { 0 } else { units };
         let credit = timeout_at(deadline, self.inner.credit.clone().acquire_many_owned(units)).await;
-        let credit = credit.map_err(|_| Refusal::Failed(AppendError::Deadline))?;
+        let credit = credit.map_err(|_| Rejection::Failed(AppendError::Deadline))?;
         let credit = credit.expect("the semaphore is never closed");
         let (done, receiver) = oneshot::channel();
         match term {
@@ -137,7 +137,7 @@ impl Replica {
         }
         match timeout_at(deadline, receiver).await {
             Ok(written) => Ok(written.unwrap_or(Err(WriteError::Stopped))),
-            Err(_) => Err(Refusal::Failed(AppendError::Deadline)),
+            Err(_) => Err(Rejection::Failed(AppendError::Deadline)),
         }
     }
 }

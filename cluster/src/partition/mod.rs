@@ -14,7 +14,7 @@ mod replica;
 mod rounds;
 mod tail;
 
-pub(crate) use append::Refusal;
+pub(crate) use append::Rejection;
 pub use append::{AppendError, Appended};
 pub(crate) use leaderships::Leaderships;
 pub use read_barrier::ReadError;

@@ -6,7 +6,8 @@
 
 use super::deferred::{Deferred, DeferredRun};
 use super::types::{
-    Answer, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
+    ApplyResult, Entry, LogId, Members, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, log_id,
+    position,
 };
 use cluster_base::environment::{Tasks, lock};
 use cluster_base::history::{self, Observation};
@@ -156,7 +157,7 @@ impl Applier {
         self.state().applied = Some(at);
         self.shared.applied.send_replace(Some(at.offset));
         match (begun, responder) {
-            (Begun::Done(answer), Some(responder)) => responder.send(Answer(answer)),
+            (Begun::Done(answer), Some(responder)) => responder.send(ApplyResult(answer)),
             (Begun::Done(_), None) => {}
             (Begun::Deferred(work), responder) => self.answer_when_done(at, work, access.deferred.begin(), responder),
         }
@@ -174,7 +175,7 @@ impl Applier {
         let applier = self.clone();
         self.shared.tasks.spawn("deferred work", async move {
             match (run.run(&applier.shared.tasks, work).await, responder) {
-                (Ok(answer), Some(responder)) => responder.send(Answer(answer)),
+                (Ok(answer), Some(responder)) => responder.send(ApplyResult(answer)),
                 (Ok(_), None) => {}
                 (Err(error), _) => applier.fail(at, &error),
             }

@@ -6,7 +6,7 @@ use super::context::GroupContext;
 use super::log_store::LogStore;
 use super::network::Network;
 use super::server::Server;
-use super::types::{Answer, Data, TypeConfig, leadership, log_id, position};
+use super::types::{ApplyResult, Data, TypeConfig, leadership, log_id, position};
 use super::view::View;
 use super::watchdog;
 use crate::config::Config;
@@ -189,7 +189,7 @@ impl Group {
                     let _kept = &room;
                     match outcome {
                         Ok(Ok(response)) => {
-                            let Answer(answer) = response.response;
+                            let ApplyResult(answer) = response.response;
                             Ok(Written { offset: Offset(response.log_id.index), answer })
                         }
                         Ok(Err(error)) => self.written(Err(error)),
@@ -211,7 +211,7 @@ impl Group {
     fn written(&self, done: ClientWriteResult<TypeConfig>) -> Result<Written, WriteError> {
         match done {
             Ok(response) => {
-                let Answer(answer) = response.response().clone();
+                let ApplyResult(answer) = response.response().clone();
                 Ok(Written { offset: Offset(response.log_id().index), answer })
             }
             Err(ClientWriteError::ForwardToLeader(forward)) => Err(self.not_leading(&forward)),

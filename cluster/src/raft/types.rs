@@ -17,7 +17,7 @@ use std::{fmt, io};
 openraft::declare_raft_types!(
     /// The types that every Raft group of a node uses. Addresses are not in Raft's membership: they come from the
     /// metadata group.
-    pub TypeConfig: D = Data, R = Answer, NodeId = u64, Node = EmptyNode, AsyncRuntime = Runtime,
+    pub TypeConfig: D = Data, R = ApplyResult, NodeId = u64, Node = EmptyNode, AsyncRuntime = Runtime,
 );
 
 /// The payload of an appended entry. It is never serialised by serde: log and network handle its bytes separately.
@@ -26,7 +26,7 @@ pub struct Data(pub Bytes);
 
 /// What the state machine answered to an appended entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer(pub Bytes);
+pub struct ApplyResult(pub Bytes);
 
 impl fmt::Display for Data {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

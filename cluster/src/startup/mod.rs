@@ -5,15 +5,15 @@ mod rejoin;
 use crate::config::{Config, ip_of};
 use crate::control::{announce, controller, encryption, hosting, level, space};
 use crate::error::Error;
-use crate::membership::answering::Answering;
 use crate::membership::command::{Command, NodeAddress, Outcome};
 use crate::membership::directory;
 use crate::membership::enter::{self, Entrance};
 use crate::membership::founding::NewNode;
+use crate::membership::founding_responder::FoundingResponder;
 use crate::membership::identity::{self, Identity};
 use crate::membership::incarnation::NextIncarnation;
 use crate::membership::incarnations::Incarnations;
-use crate::membership::join::{self, Answer, Ask};
+use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::machine::Machine;
 use crate::membership::trust::Trust;
 use crate::node::Node;
@@ -23,7 +23,7 @@ use crate::requests::RequestHandler;
 use crate::transport::{self, Gate, Limits, Transport};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
-use cluster_base::{ClusterId, GroupId, Host, NodeId, Standing, StateMachine};
+use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, StateMachine};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -209,7 +209,7 @@ async fn identify(
     host: &dyn Host,
 ) -> Result<OwnNode, Error> {
     let write = |identity| identity::write(environment, identity);
-    let answering = || Answering::start(environment, listener, gate, NewNode::new(config, &address.cluster));
+    let answering = || FoundingResponder::start(environment, listener, gate, NewNode::new(config, &address.cluster));
     let entry = match known {
         Some(Identity::Founding { cluster }) => return Ok(OwnNode::founding(cluster)),
         Some(known @ (Identity::Entered { cluster, node } | Identity::Member { cluster, node })) => {
@@ -268,17 +268,17 @@ async fn check_same_cluster(
     node: &NodeAddress,
 ) -> Result<(), Error> {
     for address in config.join.iter().filter(|address| **address != node.cluster) {
-        let announce = Ask::Announce { cluster: own, id, node: node.clone() };
+        let announce = JoinRequest::Announce { cluster: own, id, node: node.clone() };
         match join::ask(environment, gate, address, &announce, SAME_CLUSTER_TIMEOUT).await {
             // It belongs to no cluster yet.
-            Ok((_, Answer::New(_))) => {}
+            Ok((_, JoinResponse::New(_))) => {}
             Ok((other, _)) if other.cluster != own => {
                 return Err(Error::OtherCluster { own, other: other.cluster, address: address.clone() });
             }
-            Ok((_, Answer::Refused)) => {
+            Ok((_, JoinResponse::Refused)) => {
                 return Err(Error::Left { cluster: own, node: id });
             }
-            Ok((_, Answer::Noted | Answer::Entered(_))) => return Ok(()),
+            Ok((_, JoinResponse::Noted | JoinResponse::Entered(_))) => return Ok(()),
             Ok(_) => {}
             Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
         }
@@ -347,7 +347,7 @@ async fn open_metadata(node: &Arc<Node>, own: &OwnNode) -> Result<(), Error> {
     loop {
         let known = states.wait_for(|state| state.cluster.is_some() && state.nodes.contains_key(&node.id()));
         match timeout(WAIT_LOG_INTERVAL, known).await {
-            Ok(Ok(state)) if state.standing(node.id()) == Standing::Left => {
+            Ok(Ok(state)) if state.standing(node.id()) == NodeState::Left => {
                 return Err(Error::Left { cluster: node.cluster, node: node.id() });
             }
             Ok(_) => return Ok(()),

@@ -5,12 +5,12 @@
 //! directory nor comes nearer to being taken for it.
 
 use crate::error::Error;
-use crate::membership::join::{self, Answer, Ask};
+use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::node::Node;
 use crate::raft::{divergence, have_diverged};
 use crate::requests::RequestHandler;
 use crate::transport::Incarnation;
-use cluster_base::{GroupId, LogPosition, NodeId, Standing};
+use cluster_base::{GroupId, LogPosition, NodeId, NodeState};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,7 +30,7 @@ const RESTORED_WAITS: Duration = Duration::from_secs(30);
 
 /// What the others have said so far.
 #[derive(Default)]
-struct Answers {
+struct Responses {
     /// The members that anybody knows of.
     members: BTreeSet<NodeId>,
     /// Where any of them may be.
@@ -57,9 +57,13 @@ pub async fn ask_others(
         (false, true) => (COPY_LISTENS, Duration::MAX),
         (false, false) => (Duration::ZERO, config.wait_for_all),
     };
-    let question =
-        Ask::Rejoin { cluster: node.cluster, id: node.id(), address: node.address.cluster.clone(), incarnation };
-    let mut answers = Answers { addresses: config.join.iter().cloned().collect(), ..Answers::default() };
+    let question = JoinRequest::Rejoin {
+        cluster: node.cluster,
+        id: node.id(),
+        address: node.address.cluster.clone(),
+        incarnation,
+    };
+    let mut answers = Responses { addresses: config.join.iter().cloned().collect(), ..Responses::default() };
     answers.settled.insert(node.id());
     let mut last_logged = None;
     loop {
@@ -112,11 +116,11 @@ fn why_it_waits(is_restored: bool, is_copy: bool, missing: &str) -> String {
     )
 }
 
-impl Answers {
-    fn note(&mut self, nodes: Vec<(NodeId, Standing, String)>) {
+impl Responses {
+    fn note(&mut self, nodes: Vec<(NodeId, NodeState, String)>) {
         for (id, standing, address) in nodes {
             self.members.insert(id);
-            if standing == Standing::Left {
+            if standing == NodeState::Left {
                 self.settled.insert(id);
             } else if !self.settled.contains(&id) {
                 self.addresses.insert(address);
@@ -125,7 +129,7 @@ impl Answers {
     }
 
     /// Asks at all addresses. Returns whether a node refuses this one for now.
-    async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &Ask) -> Result<bool, Error> {
+    async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &JoinRequest) -> Result<bool, Error> {
         let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
         let (environment, gate) = (node.environment(), node.transport().gate());
         let answers = addresses.iter().map(|address| join::ask(environment, gate, address, question, ANSWER_TIMEOUT));
@@ -133,7 +137,7 @@ impl Answers {
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {
                 // Those that have agreed are asked again, because they may have learned where the others are, or that one has left.
-                Ok((other, Answer::MayRejoin { nodes, committed, restored })) => {
+                Ok((other, JoinResponse::MayRejoin { nodes, committed, restored })) => {
                     // If this node began, it would refuse the other as stale, and so stop what the operator has chosen. Positions cannot
                     // tell: both histories may have the same terms and leaders.
                     if restored.is_some_and(|restored| node.incarnations.is_older(other.node, &restored)) {
@@ -147,7 +151,7 @@ impl Answers {
                     self.settled.insert(other.node);
                     self.note(nodes);
                 }
-                Ok((other, Answer::MayNotRejoin(why))) => {
+                Ok((other, JoinResponse::MayNotRejoin(why))) => {
                     requests.note_refusal(node.id(), other.node, why).map_err(Error::Stale)?;
                     is_refused = true;
                 }

@@ -1,6 +1,6 @@
 //! Who may speak on the port for nodes. Every connection passes here in both directions, and so does every request.
 
-use super::handshake::Verdict;
+use super::handshake::Acceptance;
 use super::message::Identity;
 use crate::listener::Encryption;
 use crate::tls::{Certificate, Tls};
@@ -34,18 +34,18 @@ impl Gate {
     }
 
     /// `claim`: who the peer says it is; `None` for a stranger.
-    pub(super) fn check(&self, claim: Option<Identity>, encryption: &Encryption) -> Result<(), Verdict> {
+    pub(super) fn check(&self, claim: Option<Identity>, encryption: &Encryption) -> Result<(), Acceptance> {
         let Some((_, roster)) = &self.0 else { return Ok(()) };
         match encryption {
             Encryption::Plain if roster.allows_plain() => Ok(()),
-            Encryption::Plain => Err(Verdict::NeedsTls),
+            Encryption::Plain => Err(Acceptance::NeedsTls),
             // One without a name is a client's.
             Encryption::Tls(Some(certificate))
                 if certificate.name.is_some() && claim.is_none_or(|claim| roster.may_speak_as(claim, certificate)) =>
             {
                 Ok(())
             }
-            Encryption::Tls(_) => Err(Verdict::WrongCertificate),
+            Encryption::Tls(_) => Err(Acceptance::WrongCertificate),
         }
     }
 }

@@ -67,13 +67,13 @@ pub(super) enum Hello {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Welcome {
     pub version: u8,
-    pub verdict: Verdict,
+    pub verdict: Acceptance,
     pub identity: Identity,
 }
 
 /// Whether the answering side accepts the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verdict {
+pub(super) enum Acceptance {
     Welcome,
     OtherCluster,
     OtherNode,
@@ -194,13 +194,13 @@ impl Hello {
     }
 
     /// Whether a node with the identity `own` accepts the sender.
-    pub(super) fn verdict(&self, own: Identity) -> Verdict {
+    pub(super) fn verdict(&self, own: Identity) -> Acceptance {
         match *self {
-            Hello::Stranger { .. } => Verdict::Welcome,
-            Hello::Node { identity, .. } if identity.cluster != own.cluster => Verdict::OtherCluster,
-            Hello::Node { to, .. } if to != own.node => Verdict::OtherNode,
-            Hello::Node { identity, .. } if identity.node == own.node => Verdict::SameNode,
-            Hello::Node { .. } => Verdict::Welcome,
+            Hello::Stranger { .. } => Acceptance::Welcome,
+            Hello::Node { identity, .. } if identity.cluster != own.cluster => Acceptance::OtherCluster,
+            Hello::Node { to, .. } if to != own.node => Acceptance::OtherNode,
+            Hello::Node { identity, .. } if identity.node == own.node => Acceptance::SameNode,
+            Hello::Node { .. } => Acceptance::Welcome,
         }
     }
 
@@ -239,7 +239,7 @@ impl Hello {
 }
 
 impl Welcome {
-    pub(super) fn new(version: u8, verdict: Verdict, identity: Identity) -> Welcome {
+    pub(super) fn new(version: u8, verdict: Acceptance, identity: Identity) -> Welcome {
         Welcome { version, verdict, identity }
     }
 
@@ -257,19 +257,19 @@ impl Welcome {
         };
         match self.verdict {
             // With these two it has not said who it is.
-            Verdict::NeedsTls => {
+            Acceptance::NeedsTls => {
                 Some("it talks by TLS only: this node needs --cluster-ca and a certificate".to_owned())
             }
-            Verdict::WrongCertificate => Some("it expects another certificate of this node".to_owned()),
+            Acceptance::WrongCertificate => Some("it expects another certificate of this node".to_owned()),
             _ if cluster != meant.cluster => {
                 Some(format!("it belongs to cluster {cluster}, this node to cluster {}", meant.cluster))
             }
             _ if node != to => Some(format!("it is node {node}, meant was node {to}")),
-            Verdict::Welcome => None,
-            Verdict::OtherCluster => Some("it takes this node for one of another cluster".to_owned()),
-            Verdict::OtherNode => Some(format!("it does not answer as node {to}")),
-            Verdict::SameNode => Some(format!("it is node {node} itself, like this node")),
-            Verdict::TooManyConnections => Some("it has too many connections".to_owned()),
+            Acceptance::Welcome => None,
+            Acceptance::OtherCluster => Some("it takes this node for one of another cluster".to_owned()),
+            Acceptance::OtherNode => Some(format!("it does not answer as node {to}")),
+            Acceptance::SameNode => Some(format!("it is node {node} itself, like this node")),
+            Acceptance::TooManyConnections => Some("it has too many connections".to_owned()),
         }
     }
 
@@ -283,7 +283,7 @@ impl Welcome {
 
     pub(super) fn read(received: &Received) -> Result<Welcome, FrameError> {
         let mut header = control_header(received, FrameType::Welcome, WELCOME_BYTES)?;
-        let (version, verdict) = (header.get_u8(), Verdict::decode(header.get_u8()).ok_or(FrameError::Handshake)?);
+        let (version, verdict) = (header.get_u8(), Acceptance::decode(header.get_u8()).ok_or(FrameError::Handshake)?);
         let reserved = header.get_uint_le(6);
         let identity = Identity { node: NodeId(header.get_u64_le()), cluster: ClusterId(header.get_u128_le()) };
         if reserved != 0 || !(VERSION..=INCARNATIONS_VERSION).contains(&version) {
@@ -304,23 +304,23 @@ impl IncarnationFrame {
     }
 }
 
-impl Verdict {
-    const ALL: [Verdict; 7] = [
-        Verdict::Welcome,
-        Verdict::OtherCluster,
-        Verdict::OtherNode,
-        Verdict::SameNode,
-        Verdict::TooManyConnections,
-        Verdict::NeedsTls,
-        Verdict::WrongCertificate,
+impl Acceptance {
+    const ALL: [Acceptance; 7] = [
+        Acceptance::Welcome,
+        Acceptance::OtherCluster,
+        Acceptance::OtherNode,
+        Acceptance::SameNode,
+        Acceptance::TooManyConnections,
+        Acceptance::NeedsTls,
+        Acceptance::WrongCertificate,
     ];
 
     fn code(self) -> u8 {
         self as u8
     }
 
-    fn decode(code: u8) -> Option<Verdict> {
-        Verdict::ALL.into_iter().find(|verdict| verdict.code() == code)
+    fn decode(code: u8) -> Option<Acceptance> {
+        Acceptance::ALL.into_iter().find(|verdict| verdict.code() == code)
     }
 }
 
@@ -380,7 +380,7 @@ mod tests {
         }
 
         #[test]
-        fn welcome_survives_the_wire(verdict in prop::sample::select(&Verdict::ALL), identity in identities()) {
+        fn welcome_survives_the_wire(verdict in prop::sample::select(&Acceptance::ALL), identity in identities()) {
             for version in [VERSION, INCARNATIONS_VERSION] {
                 let welcome = Welcome::new(version, verdict, identity);
                 prop_assert_eq!(Welcome::read(&received(welcome.frame())), Ok(welcome));
@@ -419,7 +419,7 @@ mod tests {
             let changed = received(control_frame(FrameType::Hello, Bytes::from(header)));
             assert_eq!(Hello::read(&changed), Err(FrameError::Handshake), "byte {offset} = {value}");
         }
-        let welcome = received(Welcome::new(VERSION, Verdict::Welcome, node).frame());
+        let welcome = received(Welcome::new(VERSION, Acceptance::Welcome, node).frame());
         for (offset, value) in [(0, 3), (1, 7), (2, 1)] {
             let mut header = welcome.header.to_vec();
             header[offset] = value;
@@ -437,8 +437,8 @@ mod tests {
         vec![
             ("hello", Hello::node(identity, NodeId(3), Lane::Bulk, false).frame()),
             ("hello-stranger", Hello::stranger().frame()),
-            ("welcome", Welcome::new(VERSION, Verdict::Welcome, identity).frame()),
-            ("welcome-other-node", Welcome::new(VERSION, Verdict::OtherNode, identity).frame()),
+            ("welcome", Welcome::new(VERSION, Acceptance::Welcome, identity).frame()),
+            ("welcome-other-node", Welcome::new(VERSION, Acceptance::OtherNode, identity).frame()),
             ("request", Frame::new(FrameType::Request(7), GroupId(0x0102), 0x0304_0506_0708_090a, payload())),
             ("response", Frame::new(FrameType::Response, GroupId::METADATA, 5, payload())),
             ("failure-unanswered", failure(FailureReason::Unanswered)),

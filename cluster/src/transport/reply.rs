@@ -75,7 +75,7 @@ impl fmt::Debug for Reply {
 /// A request counts from its arrival until its answer is written; when the answer is there, its bytes count instead of the
 /// request's. So this node reads less from a peer that does not read its answers, and from one whose requests are handled slowly.
 pub(super) struct Outbox {
-    state: Mutex<Owed>,
+    state: Mutex<PendingReply>,
     /// An answer was queued.
     queued: Notify,
     /// An answer was queued or written, so that there may be room for further requests.
@@ -84,7 +84,7 @@ pub(super) struct Outbox {
 }
 
 #[derive(Debug, Default)]
-struct Owed {
+struct PendingReply {
     queue: VecDeque<Frame>,
     requests: usize,
     bytes: usize,
@@ -181,12 +181,12 @@ impl Outbox {
         self.room.notify_one();
     }
 
-    fn owed(&self) -> MutexGuard<'_, Owed> {
+    fn owed(&self) -> MutexGuard<'_, PendingReply> {
         lock(&self.state)
     }
 }
 
-impl Owed {
+impl PendingReply {
     fn take(&mut self, bytes_max: usize) -> Vec<Frame> {
         let mut bytes = 0;
         let mut frames = Vec::new();

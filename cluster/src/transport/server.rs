@@ -4,7 +4,7 @@
 //! peer's socket then fills up and slows it down.
 
 use super::frame::{Frame, FrameError, FrameLimits, FrameType};
-use super::handshake::{Hello, IncarnationFrame, Verdict, Welcome, expect_hello, expect_incarnation};
+use super::handshake::{Acceptance, Hello, IncarnationFrame, Welcome, expect_hello, expect_incarnation};
 use super::heard::Heard;
 use super::message::{Identity, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
 use super::reader::{FrameReader, ReadError, Received};
@@ -59,7 +59,7 @@ enum End {
     #[error("another process took the node's place")]
     Over,
     #[error("the gate does not let it pass any more: {0:?}")]
-    Barred(Verdict),
+    Barred(Acceptance),
 }
 
 impl Protocol for Server {
@@ -153,28 +153,28 @@ impl Server {
             Ok(()) => (hello.verdict(*identity), *identity),
             Err(verdict) => (verdict, Identity { cluster: ClusterId(0), node: NodeId(0) }),
         };
-        if let (Verdict::NeedsTls | Verdict::WrongCertificate, Hello::Node { .. }) = (verdict, hello) {
+        if let (Acceptance::NeedsTls | Acceptance::WrongCertificate, Hello::Node { .. }) = (verdict, hello) {
             handler.turned_away();
         }
-        if let (Verdict::OtherCluster, Hello::Node { identity, .. }) = (verdict, hello) {
+        if let (Acceptance::OtherCluster, Hello::Node { identity, .. }) = (verdict, hello) {
             handler.refused(identity.cluster);
         }
-        if let (Verdict::Welcome, Hello::Node { identity, .. }) = (verdict, hello)
+        if let (Acceptance::Welcome, Hello::Node { identity, .. }) = (verdict, hello)
             && !handler.may_connect(identity.node)
         {
             return None;
         }
         let mut permit = None;
-        if verdict == Verdict::Welcome && matches!(hello, Hello::Node { .. }) {
+        if verdict == Acceptance::Welcome && matches!(hello, Hello::Node { .. }) {
             permit = self.connections.clone().try_acquire_owned().ok();
             if permit.is_none() {
-                verdict = Verdict::TooManyConnections;
+                verdict = Acceptance::TooManyConnections;
             }
         }
         let version = hello.common_version(handler.incarnation().is_some());
         let welcome = Welcome::new(version, verdict, identity).frame();
         let written = write_frames(writer, vec![welcome], limits.handshake_timeout, counters).await;
-        if verdict != Verdict::Welcome {
+        if verdict != Acceptance::Welcome {
             counters.connections_refused.add(1);
             self.log_refusal(hello, verdict, address);
             return None;
@@ -326,7 +326,7 @@ impl Server {
         }
     }
 
-    fn log_refusal(&self, hello: &Hello, verdict: Verdict, address: &str) {
+    fn log_refusal(&self, hello: &Hello, verdict: Acceptance, address: &str) {
         self.log_once(format!("{hello:?} {verdict:?}"), || {
             tracing::warn!(?hello, ?verdict, own = ?self.shared.identity, address, "connection refused");
         });

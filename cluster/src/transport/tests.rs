@@ -8,7 +8,7 @@ mod pressure;
 mod tcp;
 
 use super::frame::{Frame, FrameType, Payload};
-use super::handshake::{Hello, Verdict, Welcome, expect_hello, greet};
+use super::handshake::{Acceptance, Hello, Welcome, expect_hello, greet};
 use super::reader::{Buffers, FrameReader, Received};
 use super::stats::Counters;
 use super::writer::write_frames;
@@ -231,7 +231,7 @@ impl Hand {
     pub async fn connect(network: &MemoryNetwork, from: u64, to: u64) -> Hand {
         let mut hand = Hand::new(network.raw(&to.to_string()).unwrap());
         let welcome = hand.greet(&Hello::node(identity(from), NodeId(to), Lane::Control, false)).await;
-        assert_eq!(welcome, Welcome::new(1, Verdict::Welcome, identity(to)));
+        assert_eq!(welcome, Welcome::new(1, Acceptance::Welcome, identity(to)));
         hand
     }
 
@@ -243,7 +243,7 @@ impl Hand {
     pub async fn accept(listener: &mut mpsc::UnboundedReceiver<DuplexStream>, own: u64) -> Hand {
         let mut hand = Hand::new(listener.recv().await.unwrap());
         expect_hello(&mut hand.reader, &hand.limits, &hand.counters).await.unwrap();
-        hand.write(Welcome::new(1, Verdict::Welcome, identity(own)).frame()).await;
+        hand.write(Welcome::new(1, Acceptance::Welcome, identity(own)).frame()).await;
         hand
     }
 

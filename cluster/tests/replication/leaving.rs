@@ -2,7 +2,7 @@
 
 use super::support::{Node, Place, agree, eventually, fully_replicated};
 use super::{holds, holds_at_most};
-use cluster::{NodeId, PartitionId, PartitionStatus, Standing};
+use cluster::{NodeId, NodeState, PartitionId, PartitionStatus};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
     does_without(&nodes[1], first);
     eventually("the drained node holds nothing", || holds_at_most(&nodes[0], 0));
     let seen = nodes[0].cluster.status();
-    assert_eq!(seen.nodes.iter().find(|node| node.id == first).map(|node| node.standing), Some(Standing::Draining));
+    assert_eq!(seen.nodes.iter().find(|node| node.id == first).map(|node| node.standing), Some(NodeState::Draining));
 
     assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, soon())), Ok(true));
     let reason = nodes[0].block_on(nodes[0].tasks.failed());
@@ -104,7 +104,7 @@ fn the_share_of_a_silent_node_goes_to_others_until_it_is_back() {
     fully_replicated(&nodes[3], 3);
     (120..180).for_each(|number| drop(nodes[3].append(number as u16 % 6, number).unwrap()));
     let seen = nodes[0].cluster.status();
-    assert!(seen.nodes.iter().all(|node| node.standing == Standing::Active), "{seen:?}");
+    assert!(seen.nodes.iter().all(|node| node.standing == NodeState::Active), "{seen:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
-use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ pub trait Partition: Send + Sync + 'static {
     fn check(&self, checkpoint: &Checkpoint) -> Result<(), String>;
 
     /// Proposes a checkpoint entry in `term`, waits until it is applied here, and returns the outcome.
-    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError>;
+    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointResult, ProposeError>;
 
     /// The offset and the watermark that applied checkpoints have reached.
     fn consumed(&self) -> Consumed;

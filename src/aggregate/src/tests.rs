@@ -14,7 +14,7 @@ use cluster_base::{Committed, LogPosition, NodeId, Payload, ReaderPosition};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{Acceptance, AppId, EventTime, Hour, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{
-    BatchBuilder, Checkpoint, CheckpointAnswer, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, FilledHours, Part, Tally,
+    BatchBuilder, Checkpoint, CheckpointResult, Consumed, ENTRY_BYTES_MAX, Entry, EventsEntry, FilledHours, Part, Tally,
 };
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -74,12 +74,12 @@ impl Script {
         self.append(events(app, values).encode())
     }
 
-    fn apply_checkpoint(&self, entry: &Bytes) -> CheckpointAnswer {
+    fn apply_checkpoint(&self, entry: &Bytes) -> CheckpointResult {
         let Ok(Entry::Checkpoint(checkpoint)) = Entry::decode(entry) else { panic!("not a checkpoint") };
         let Checkpoint { base, through, watermark_ms, tally, deltas, quarantined, .. } = checkpoint;
         let mut state = self.state.lock().unwrap();
         if base != state.consumed.map(|consumed| consumed.0) {
-            return CheckpointAnswer::Skipped;
+            return CheckpointResult::Skipped;
         }
         state.consumed = Some(Offset(through));
         state.watermark_ms = state.watermark_ms.max(watermark_ms);
@@ -89,7 +89,7 @@ impl Script {
         state.tally.counted += tally.counted;
         state.tally.quarantined += tally.quarantined;
         state.quarantined.extend(quarantined.iter().map(|entry| entry.offset));
-        CheckpointAnswer::Applied
+        CheckpointResult::Applied
     }
 
     /// Waits until everything up to `offset` is in the stored rollups.
@@ -138,7 +138,7 @@ impl Partition for Script {
         (checkpoint.base == consumed && !is_odd).then_some(()).ok_or_else(|| "it does not fit".to_owned())
     }
 
-    async fn propose(&self, _: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError> {
+    async fn propose(&self, _: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointResult, ProposeError> {
         let merging = tokio::time::sleep(Duration::from_secs(self.merging_s.load(Relaxed).into()));
         if tokio::time::timeout_at(deadline, merging).await.is_err() {
             return Err(ProposeError::Unknown("it took too long".to_owned()));

@@ -7,7 +7,8 @@ use utoipa::ToSchema;
 
 /// The cluster, as one node knows it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct ClusterAnswer {
+#[schema(as = ClusterAnswer)]
+pub struct ClusterResponse {
     /// The cluster's identity, drawn when its first node started.
     #[schema(example = "9f0d3c2b1a0e4d5c8b7a6f5e4d3c2b1a")]
     pub cluster_id: String,
@@ -19,13 +20,13 @@ pub struct ClusterAnswer {
     #[schema(required, nullable = false, example = 3)]
     pub feature_level: Option<u16>,
     /// All nodes that have not left, by id.
-    pub nodes: Vec<NodeAnswer>,
+    pub nodes: Vec<NodeResponse>,
     /// All partitions, by id.
-    pub partitions: Vec<PartitionAnswer>,
+    pub partitions: Vec<PartitionResponse>,
     /// Settings that all nodes of the cluster share; fixed when the cluster was created.
     #[serde(default)]
     #[schema(required)]
-    pub settings: SettingsAnswer,
+    pub settings: SettingsResponse,
     /// Disk space of the answering node, in bytes; null if it cannot be determined.
     #[serde(default)]
     #[schema(required, example = 73400320)]
@@ -33,12 +34,13 @@ pub struct ClusterAnswer {
     /// What protects the answering node.
     #[serde(default)]
     #[schema(required)]
-    pub security: SecurityAnswer,
+    pub security: SecurityResponse,
 }
 
 /// What protects a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SecurityAnswer {
+#[schema(as = SecurityAnswer)]
+pub struct SecurityResponse {
     /// Whether a request needs a key.
     pub needs_key: bool,
     /// Whether its HTTP port speaks TLS.
@@ -51,7 +53,8 @@ pub struct SecurityAnswer {
 
 /// Settings that all nodes of a cluster share.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct SettingsAnswer {
+#[schema(as = SettingsAnswer)]
+pub struct SettingsResponse {
     /// Limit for the relative error of a quantile; with up to 64 values quantiles are exact.
     #[serde(default)]
     #[schema(required, example = 0.01)]
@@ -72,7 +75,8 @@ pub struct SettingsAnswer {
 
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct NodeAnswer {
+#[schema(as = NodeAnswer)]
+pub struct NodeResponse {
     /// Its id, which no other node ever gets.
     #[schema(example = 1)]
     pub id: u64,
@@ -89,7 +93,7 @@ pub struct NodeAnswer {
     /// Whether it takes its share of replicas and leaderships.
     #[serde(default)]
     #[schema(required)]
-    pub standing: Standing,
+    pub standing: NodeState,
     /// The version of its program; null if the answering node has not heard from it since its own start.
     #[schema(required, example = "0.2.0")]
     pub version: Option<String>,
@@ -101,7 +105,8 @@ pub struct NodeAnswer {
 /// The standing of a node in its cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Standing {
+#[schema(as = Standing)]
+pub enum NodeState {
     /// It takes its share.
     #[default]
     Active,
@@ -120,23 +125,24 @@ pub struct NodeChange {
     #[schema(example = 3)]
     pub id: u64,
     /// Its standing from now on.
-    pub standing: Standing,
+    pub standing: NodeState,
 }
 
-impl From<cluster_base::Standing> for Standing {
-    fn from(standing: cluster_base::Standing) -> Standing {
+impl From<cluster_base::NodeState> for NodeState {
+    fn from(standing: cluster_base::NodeState) -> NodeState {
         match standing {
-            cluster_base::Standing::Active => Standing::Active,
-            cluster_base::Standing::Away => Standing::Away,
-            cluster_base::Standing::Draining => Standing::Draining,
-            cluster_base::Standing::Left => Standing::Left,
+            cluster_base::NodeState::Active => NodeState::Active,
+            cluster_base::NodeState::Away => NodeState::Away,
+            cluster_base::NodeState::Draining => NodeState::Draining,
+            cluster_base::NodeState::Left => NodeState::Left,
         }
     }
 }
 
 /// A partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct PartitionAnswer {
+#[schema(as = PartitionAnswer)]
+pub struct PartitionResponse {
     /// Its number.
     pub id: u16,
     /// The node that leads it; null if no leader with a majority of the replicas is known.
@@ -180,7 +186,8 @@ pub struct PartitionAnswer {
 
 /// Digests of a node's replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct DigestAnswer {
+#[schema(as = DigestAnswer)]
+pub struct DigestResponse {
     /// The node that answers.
     #[schema(example = 1)]
     pub node_id: u64,
@@ -223,7 +230,8 @@ pub struct Digest {
 
 /// Entries that could not be aggregated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub struct QuarantineAnswer {
+#[schema(as = QuarantineAnswer)]
+pub struct QuarantineResponse {
     /// By partition and offset; at most 1,000.
     pub entries: Vec<QuarantinedEntry>,
 }

@@ -36,7 +36,8 @@ pub struct AppRange {
 
 /// What was erased, or would be.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct EraseAnswer {
+#[schema(as = EraseAnswer)]
+pub struct EraseResponse {
     /// Apps that had any of it.
     pub apps: u64,
     /// Hours with events, of all apps together.
@@ -77,5 +78,5 @@ pub struct SettingsChange {
     /// The settings.
     pub settings: Settings,
     /// What they have erased, or would.
-    pub expired: EraseAnswer,
+    pub expired: EraseResponse,
 }

@@ -7,7 +7,7 @@ mod admin;
 mod erasures;
 
 pub use admin::{
-    ClusterAnswer, Digest, DigestAnswer, NodeAnswer, NodeChange, PartitionAnswer, QuarantineAnswer, QuarantinedEntry,
-    SecurityAnswer, SettingsAnswer, Standing,
+    ClusterResponse, Digest, DigestResponse, NodeChange, NodeResponse, NodeState, PartitionResponse,
+    QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,
 };
-pub use erasures::{AppRange, EraseAnswer, EraseRequest, FOREVER, RANGES_MAX, Settings, SettingsChange};
+pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, Settings, SettingsChange};

@@ -4,7 +4,7 @@
 //! partitions' leaders only when that would matter. What was there before its start, or has come through other nodes, it learns from a
 //! census. The limit of the cluster is therefore approximate: each node can exceed it by what it lets in between two censuses.
 
-use super::allowance::{Allowance, Denied};
+use super::account::{Denied, RequestQuota};
 use async_trait::async_trait;
 use cluster_base::environment::{Environment, lock};
 use futures::FutureExt as _;
@@ -54,7 +54,7 @@ struct Shared {
     seed: u64,
     known: Mutex<Known>,
     wanted: Notify,
-    census: watch::Sender<Census>,
+    census: watch::Sender<AppCount>,
 }
 
 #[derive(Default)]
@@ -69,7 +69,7 @@ struct Known {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Census {
+enum AppCount {
     /// One can be asked for, or is being taken.
     Possible,
     /// The last one is recent enough.
@@ -81,7 +81,7 @@ impl KnownApps {
     /// Starts the task that takes a census whenever one is due.
     pub fn start(environment: &Environment, list: Arc<dyn AppList>, apps_max: usize) -> KnownApps {
         let known = Mutex::default();
-        let (seed, census) = (environment.entropy.next_u64(), watch::Sender::new(Census::Possible));
+        let (seed, census) = (environment.entropy.next_u64(), watch::Sender::new(AppCount::Possible));
         let shared = Arc::new(Shared { list, apps_max, seed, known, wanted: Notify::new(), census });
         environment.tasks.spawn("census", shared.clone().take_censuses());
         KnownApps(shared)
@@ -94,7 +94,7 @@ impl KnownApps {
     }
 
     /// Lets [unknown](KnownApps::unknown) apps in, all or none.
-    pub async fn admit(&self, mut apps: Vec<&str>, allowance: &Allowance) -> Result<(), Denied> {
+    pub async fn admit(&self, mut apps: Vec<&str>, allowance: &RequestQuota) -> Result<(), Denied> {
         let shared = &self.0;
         let is_full = |more: usize| lock(&shared.known).count() + more > shared.apps_max;
         let is_needed = is_full(apps.len()) || (allowance.counts_new_apps() && apps.len() > ASKED_MAX);
@@ -140,12 +140,12 @@ impl Shared {
     /// Returns when a census is recent.
     async fn census(&self, wait: Duration) -> Result<(), String> {
         let mut census = self.census.subscribe();
-        if *census.borrow() == Census::Possible {
+        if *census.borrow() == AppCount::Possible {
             self.wanted.notify_one();
         }
-        match timeout(wait, census.wait_for(|census| *census != Census::Possible)).await {
+        match timeout(wait, census.wait_for(|census| *census != AppCount::Possible)).await {
             Ok(Ok(census)) => match &*census {
-                Census::Failed(reason) => Err(reason.clone()),
+                AppCount::Failed(reason) => Err(reason.clone()),
                 _ => Ok(()),
             },
             _ => Err("the cluster's apps are being counted".to_owned()),
@@ -157,14 +157,14 @@ impl Shared {
             self.wanted.notified().await;
             let begun = Instant::now();
             let (census, pause) = match self.take_census().await {
-                Ok(()) => (Census::Taken, 10 * begun.elapsed()),
-                Err(reason) => (Census::Failed(reason), begun.elapsed()),
+                Ok(()) => (AppCount::Taken, 10 * begun.elapsed()),
+                Err(reason) => (AppCount::Failed(reason), begun.elapsed()),
             };
             self.census.send_replace(census);
             // Those who have asked meanwhile have their answer.
             self.wanted.notified().now_or_never();
             sleep(pause.max(PAUSE_MIN)).await;
-            self.census.send_replace(Census::Possible);
+            self.census.send_replace(AppCount::Possible);
         }
     }
 
@@ -196,7 +196,7 @@ fn insert(hashes: &mut HashTable<u64>, hash: u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::allowance::tests::account;
+    use super::super::account::tests::account;
     use super::super::quota::Quota;
     use super::*;
     use std::collections::BTreeSet;
@@ -223,7 +223,12 @@ mod tests {
         KnownApps::start(&Environment::system(std::env::temp_dir()).unwrap(), stored.clone(), apps_max)
     }
 
-    async fn send(node: &KnownApps, stored: &Stored, apps: std::ops::Range<u32>, by: &Allowance) -> Result<(), Denied> {
+    async fn send(
+        node: &KnownApps,
+        stored: &Stored,
+        apps: std::ops::Range<u32>,
+        by: &RequestQuota,
+    ) -> Result<(), Denied> {
         let names: Vec<String> = apps.map(|number| format!("app-{number}")).collect();
         node.admit(node.unknown(names.iter().map(String::as_str)), by).await?;
         lock(&stored.0).0.extend(names);
@@ -232,7 +237,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_full_cluster_takes_its_own_apps_at_every_node_and_new_ones_after_erasing() {
-        let (stored, anybody) = (Arc::default(), Allowance::default());
+        let (stored, anybody) = (Arc::default(), RequestQuota::default());
         let (one, other) = (node(&stored, 100), node(&stored, 100));
         send(&one, &stored, 0..100, &anybody).await.unwrap();
         sleep(2 * PAUSE_MIN).await;
@@ -248,7 +253,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn apps_count_before_their_events_are_stored() {
-        let (node, anybody) = (node(&Arc::default(), 100), Allowance::default());
+        let (node, anybody) = (node(&Arc::default(), 100), RequestQuota::default());
         send(&node, &Stored::default(), 0..60, &anybody).await.unwrap();
         sleep(2 * PAUSE_MIN).await;
         assert!(send(&node, &Stored::default(), 60..120, &anybody).await.is_err());
@@ -256,10 +261,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_key_pays_for_new_apps_only_and_usual_traffic_causes_no_census() {
-        let (stored, anybody) = (Arc::default(), Allowance::default());
+        let (stored, anybody) = (Arc::default(), RequestQuota::default());
         send(&node(&stored, 1_000_000), &stored, 0..500, &anybody).await.unwrap();
         let restarted = node(&stored, 1_000_000);
-        let key = Allowance::of(account(Quota { new_apps_per_hour: Some(2), ..Quota::default() }));
+        let key = RequestQuota::of(account(Quota { new_apps_per_hour: Some(2), ..Quota::default() }));
         send(&restarted, &stored, 490..501, &key).await.unwrap();
         assert_eq!(lock(&stored.0).1, 0);
         send(&restarted, &stored, 0..502, &key).await.unwrap();

@@ -1,6 +1,6 @@
 //! The keys that this node accepts now, by the hashes of their secrets.
 
-use super::allowance::Account;
+use super::account::Account;
 use super::key::{self, Key, Keys, Right};
 use super::quota::Quota;
 use super::scope::Scope;

@@ -8,14 +8,14 @@
 //! A cluster is open until it has an admin key for all apps. A route that `http/rules.rs` does not name needs such a key, so a new
 //! route is closed until somebody opens it. Keys and the audit are in the cluster's metadata; quotas are counted by each node alone.
 
-pub mod allowance;
+pub mod account;
 mod apps;
 pub mod key;
 pub mod keyring;
 pub mod quota;
 pub mod scope;
 
-pub use allowance::{Account, Allowance, Denied};
+pub use account::{Account, Denied, RequestQuota};
 pub use apps::{AppList, KnownApps};
 pub use key::{KEY_PREFIX, Right, check_name};
 pub use scope::{Pattern, Scope};

@@ -1,6 +1,6 @@
 //! What `GET /v1/cluster` answers, and whether it describes a complete cluster.
 
-pub use hourmark_api::{ClusterAnswer as ClusterView, NodeAnswer as NodeView, PartitionAnswer as PartitionView};
+pub use hourmark_api::{ClusterResponse as ClusterView, NodeResponse as NodeView, PartitionResponse as PartitionView};
 use hourmark_client::{Client, Error};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use super::connection::timeout;
 use super::failure::{Exit, Failure, Outcome};
 use super::process::tell;
 use cluster::environment::{Entropy as _, SystemEntropy};
-use hourmark_api::EraseAnswer;
+use hourmark_api::EraseResponse;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct Confirmation {
 
 impl Confirmation {
     /// Fails unless the user agrees that this goes.
-    pub fn ask(&self, found: &EraseAnswer) -> Outcome {
+    pub fn ask(&self, found: &EraseResponse) -> Outcome {
         if self.yes {
             return Ok(());
         }
@@ -45,19 +45,19 @@ impl Confirmation {
 }
 
 /// Says what went, or would.
-pub fn tell_outcome(answer: &EraseAnswer) {
+pub fn tell_outcome(answer: &EraseResponse) {
     tell(format_args!("{} {}", if answer.dry_run { "would erase" } else { "erased" }, amount(answer)));
     tell_pending(answer);
 }
 
 /// Names the nodes that may still have what is erased.
-pub fn tell_pending(answer: &EraseAnswer) {
+pub fn tell_pending(answer: &EraseResponse) {
     for node in &answer.pending_nodes {
         tell(format_args!("node {node} has not confirmed it yet, and erases its copy when it has caught up"));
     }
 }
 
-fn amount(answer: &EraseAnswer) -> String {
+fn amount(answer: &EraseResponse) -> String {
     let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     format!(
         "{} in {} of {}",

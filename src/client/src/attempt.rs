@@ -1,7 +1,7 @@
 //! One attempt at one server, and what its answer means.
 
 use super::download::Download;
-use super::error::{Error, Refusal};
+use super::error::{Error, ErrorResponse};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
@@ -164,14 +164,19 @@ impl Reply {
     }
 
     /// The refusal, if it is a node's.
-    fn problem(&self) -> Option<Refusal> {
+    fn problem(&self) -> Option<ErrorResponse> {
         let Problem { code, detail } = serde_json::from_slice(&self.body).ok()?;
         Some(self.refused(Some(code), detail))
     }
 
-    fn refused(&self, code: Option<String>, detail: String) -> Refusal {
+    fn refused(&self, code: Option<String>, detail: String) -> ErrorResponse {
         let status = self.status.as_u16();
-        Refusal { server: self.server.clone(), status, code: code.unwrap_or_else(|| format!("http_{status}")), detail }
+        ErrorResponse {
+            server: self.server.clone(),
+            status,
+            code: code.unwrap_or_else(|| format!("http_{status}")),
+            detail,
+        }
     }
 
     /// Describes a refusal that is not a node's.

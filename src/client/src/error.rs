@@ -15,7 +15,7 @@ pub enum Error {
     },
     /// A server refused the request for good; a retry would get the same answer.
     #[error(transparent)]
-    Refused(Box<Refusal>),
+    Refused(Box<ErrorResponse>),
     /// No server gave an answer in time. It is unknown whether the request had an effect.
     #[error("no answer within {} from {servers}; last: {last}", in_seconds(*waited))]
     Unavailable {
@@ -57,7 +57,7 @@ pub enum Error {
 /// A refusal, from an RFC 9457 `application/problem+json` document.
 #[derive(Debug, thiserror::Error)]
 #[error("{server} refused with {status} {code}: {detail}")]
-pub struct Refusal {
+pub struct ErrorResponse {
     /// The server that refused.
     pub server: String,
     /// The HTTP status.

@@ -15,14 +15,14 @@ mod servers;
 mod tls;
 
 pub use download::Download;
-pub use error::{Error, Refusal};
+pub use error::{Error, ErrorResponse};
 pub use servers::without_secret;
 pub use tls::{Credentials, Encrypter};
 
 use attempt::{Cause, Reply, attempt, attempt_download};
 use bytes::Bytes;
 use error::in_seconds;
-use hourmark_api::SecurityAnswer;
+use hourmark_api::SecurityResponse;
 use hourmark_model::format::Token;
 use reqwest::{RequestBuilder, StatusCode, header};
 use serde::Deserialize;
@@ -178,7 +178,7 @@ impl Client {
     }
 
     /// A client of one node of the same cluster, which is protected as `security` says. It speaks TLS if this one and the cluster do.
-    pub fn of_node(&self, address: &str, security: &SecurityAnswer) -> Result<Client, Error> {
+    pub fn of_node(&self, address: &str, security: &SecurityResponse) -> Result<Client, Error> {
         let is_https = self.servers.has_tls() && security.https;
         let server = format!("{}://{address}", if is_https { "https" } else { "http" });
         if security.needs_key && self.servers.has_tls() && !is_https {

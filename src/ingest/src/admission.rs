@@ -1,7 +1,7 @@
 //! Limits the requests in progress on this node, and the memory of their bodies. A request over the limit is refused, not queued.
 
 use cluster_base::environment::lock;
-use hourmark_auth::{Allowance, Denied};
+use hourmark_auth::{Denied, RequestQuota};
 use hourmark_metrics::Level;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl Admission {
     /// Lets one request in, with no bytes yet.
     pub fn admit(&self) -> Result<Permit, Overloaded> {
         self.budget.acquire(0, 1)?;
-        Ok(Permit { budget: self.budget.clone(), bytes: 0, allowance: Allowance::default() })
+        Ok(Permit { budget: self.budget.clone(), bytes: 0, allowance: RequestQuota::default() })
     }
 
     /// Bytes and requests in use beyond three quarters of the budget. The caller must refuse this many.
@@ -106,18 +106,18 @@ impl Budget {
 pub struct Permit {
     budget: Arc<Budget>,
     bytes: u64,
-    allowance: Allowance,
+    allowance: RequestQuota,
 }
 
 impl Permit {
     /// Counts its bytes against the quota of a key as well. It must have none yet.
-    pub fn within(mut self, allowance: Allowance) -> Permit {
+    pub fn within(mut self, allowance: RequestQuota) -> Permit {
         self.allowance = allowance;
         self
     }
 
     /// What the request's key allows.
-    pub fn allowance(&self) -> &Allowance {
+    pub fn allowance(&self) -> &RequestQuota {
         &self.allowance
     }
 

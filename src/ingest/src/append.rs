@@ -25,7 +25,7 @@ pub trait Append: Send + Sync + 'static {
     }
 
     /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
-    /// ([`hourmark_model::domain::Verdicts`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
+    /// ([`hourmark_model::domain::DedupResults`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
     /// bytes until the deadline; an entry counts once however often it is appended.
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError>;
 }

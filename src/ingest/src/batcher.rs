@@ -27,7 +27,7 @@ use futures::future::Either;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hourmark_metrics::IngestMetrics;
-use hourmark_model::domain::Verdicts;
+use hourmark_model::domain::DedupResults;
 use hourmark_model::format::Part;
 use queue::{PARTS_WAITING_MAX, PendingEntry, Queue, QueuedPart, Waiter};
 use std::future::Future;
@@ -146,7 +146,7 @@ struct Appender {
 
 impl Appender {
     /// Appends an entry; returns its sequence and the verdicts on its parts.
-    async fn append(self, entry: PendingEntry) -> (u64, Result<Verdicts, AppendError>) {
+    async fn append(self, entry: PendingEntry) -> (u64, Result<DedupResults, AppendError>) {
         let begin = Instant::now();
         let verdicts = self.verdicts(&entry).await;
         self.metrics.append_seconds.observe(begin.elapsed().as_secs_f64());
@@ -156,10 +156,10 @@ impl Appender {
         (entry.sequence, verdicts)
     }
 
-    async fn verdicts(&self, entry: &PendingEntry) -> Result<Verdicts, AppendError> {
+    async fn verdicts(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
         let append = self.append.append(self.partition, entry.bytes.clone(), entry.deadline);
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
-        match postcard::from_bytes::<Verdicts>(&answer) {
+        match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(verdicts) if verdicts.parts.len() == entry.parts => Ok(verdicts),
             _ => Err(AppendError::Unavailable("the answer does not fit the entry".to_owned())),
         }

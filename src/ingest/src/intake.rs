@@ -22,13 +22,13 @@ use super::batcher::{Batcher, Outcome};
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
 use super::request::{BatchTooLarge, PartitionEvents, Request};
-use super::{allowed, body};
+use super::{authorization, body};
 use cluster_base::environment::{Environment, lock};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
 use hourmark_metrics::IngestMetrics;
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, Identity, ProducerId, Sequence, TimeLimits, Verdict};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, DedupResult, EventTime, Identity, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::{Part, Token};
 use hourmark_readers::{Encoding, Expired, Reason, Rejections};
 use std::collections::BTreeMap;
@@ -206,7 +206,7 @@ impl Intake {
         let metrics = &self.shared.metrics;
         metrics.accepted.inc_by(receipt.accepted);
         metrics.duplicate.inc_by(receipt.duplicate);
-        allowed::unname_others(&mut receipt.rejections, delivery.permit.allowance());
+        authorization::unname_others(&mut receipt.rejections, delivery.permit.allowance());
         self.count(&receipt.rejections);
         Ok(receipt)
     }
@@ -298,12 +298,12 @@ struct Delivery<'a> {
 
 impl Delivery<'_> {
     async fn check(&self, request: &Request) -> Result<(), Denied> {
-        allowed::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+        authorization::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
     }
 
     /// For a strict request. The scope comes first, so that mending its lines is not asked of a key that may not send them.
     fn refuse_unless_whole(&self, request: &mut Request) -> Result<bool, Denied> {
-        allowed::check_scope(request, self.permit.allowance())?;
+        authorization::check_scope(request, self.permit.allowance())?;
         Ok(request.refuse_unless_whole())
     }
 
@@ -342,7 +342,7 @@ impl Delivery<'_> {
         let part = request.take(home);
         let mut events = part.events;
         let outcome = self.send(part, Some(identity.clone())).await?;
-        if let Verdict::Duplicate { limits: first, .. } = outcome.verdict
+        if let DedupResult::Duplicate { limits: first, .. } = outcome.verdict
             && first != identity.limits
         {
             // A retry must consist of the same events as the first attempt, in all partitions.
@@ -350,7 +350,7 @@ impl Delivery<'_> {
             let is_longer_now = identity.limits.earliest < first.earliest;
             let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
             (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots.clone()).await?;
-            allowed::check_scope(&request, self.permit.allowance())?;
+            authorization::check_scope(&request, self.permit.allowance())?;
             identity.limits = first;
             events = request.take(home).events;
         }
@@ -401,11 +401,11 @@ impl Receipt {
     /// Adds the outcome of a part with this many events.
     fn add(&mut self, partition: PartitionId, events: u32, outcome: Outcome) -> Result<(), Error> {
         match outcome.verdict {
-            Verdict::Accepted => self.accepted += u64::from(events),
-            Verdict::Duplicate { .. } => self.duplicate += u64::from(events),
-            Verdict::Reused => return Err(Error::SequenceReused),
-            Verdict::Expired => return Err(Error::SequenceExpired),
-            Verdict::TableFull => return Err(Error::TooManyProducers),
+            DedupResult::Accepted => self.accepted += u64::from(events),
+            DedupResult::Duplicate { .. } => self.duplicate += u64::from(events),
+            DedupResult::Reused => return Err(Error::SequenceReused),
+            DedupResult::Expired => return Err(Error::SequenceExpired),
+            DedupResult::TableFull => return Err(Error::TooManyProducers),
         }
         if events > 0 {
             self.token.add(partition, Offset(outcome.offset));

@@ -13,8 +13,8 @@
 //! is described in [`intake`].
 
 pub mod admission;
-mod allowed;
 pub mod append;
+mod authorization;
 mod batcher;
 pub mod body;
 pub mod buffers;

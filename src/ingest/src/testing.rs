@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_metrics::Level;
-use hourmark_model::domain::{Identity, SLOTS, TimeLimits, Verdict, Verdicts};
+use hourmark_model::domain::{DedupResult, DedupResults, Identity, SLOTS, TimeLimits};
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -49,7 +49,7 @@ pub struct Partition {
     pub sequences_from: u64,
     /// Every identity is refused.
     pub is_table_full: bool,
-    edges: BTreeMap<(u128, u64), Verdicts>,
+    edges: BTreeMap<(u128, u64), DedupResults>,
     identities: BTreeMap<(String, u64), (u64, TimeLimits, u64)>,
 }
 
@@ -95,18 +95,19 @@ impl FakeLog {
 }
 
 impl Partition {
-    fn apply(&mut self, bytes: &Bytes) -> Verdicts {
+    fn apply(&mut self, bytes: &Bytes) -> DedupResults {
         let Entry::Events(mut entry) = Entry::decode(bytes).unwrap() else { panic!("not events") };
         let key = (entry.edge, entry.edge_sequence);
         if let Some(verdicts) = self.edges.get(&key) {
             return verdicts.clone();
         }
         let offset = 10 + self.entries.len() as u64;
-        let parts: Vec<Verdict> = entry.parts.iter().map(|part| self.judge(part.identity.as_ref(), offset)).collect();
+        let parts: Vec<DedupResult> =
+            entry.parts.iter().map(|part| self.judge(part.identity.as_ref(), offset)).collect();
         let mut verdicts = parts.iter();
-        entry.parts.retain(|_| verdicts.next() == Some(&Verdict::Accepted));
+        entry.parts.retain(|_| verdicts.next() == Some(&DedupResult::Accepted));
         self.entries.push(entry);
-        self.edges.entry(key).or_insert(Verdicts { offset, parts }).clone()
+        self.edges.entry(key).or_insert(DedupResults { offset, parts }).clone()
     }
 
     /// Forgets all producers, as a partition does whose table is full of others.
@@ -114,17 +115,17 @@ impl Partition {
         self.identities.clear();
     }
 
-    fn judge(&mut self, identity: Option<&Identity>, offset: u64) -> Verdict {
-        let Some(identity) = identity else { return Verdict::Accepted };
+    fn judge(&mut self, identity: Option<&Identity>, offset: u64) -> DedupResult {
+        let Some(identity) = identity else { return DedupResult::Accepted };
         let key = (identity.producer.as_str().to_owned(), identity.sequence.0);
         match self.identities.get(&key) {
-            _ if self.is_table_full => Verdict::TableFull,
-            _ if identity.sequence.0 < self.sequences_from => Verdict::Expired,
-            Some((hash, ..)) if *hash != identity.body_hash => Verdict::Reused,
-            Some((_, limits, offset)) => Verdict::Duplicate { offset: *offset, limits: *limits },
+            _ if self.is_table_full => DedupResult::TableFull,
+            _ if identity.sequence.0 < self.sequences_from => DedupResult::Expired,
+            Some((hash, ..)) if *hash != identity.body_hash => DedupResult::Reused,
+            Some((_, limits, offset)) => DedupResult::Duplicate { offset: *offset, limits: *limits },
             None => {
                 self.identities.insert(key, (identity.body_hash, identity.limits, offset));
-                Verdict::Accepted
+                DedupResult::Accepted
             }
         }
     }

@@ -1,7 +1,7 @@
 //! All metrics of a node, with name, unit and help text.
 //!
 //! Each module counts in its own struct here; clones share their counters. Figures that other parts keep anyway
-//! (log, replication, disk) are not counted again: the [`Board`] shows their current values when `/metrics` is asked for.
+//! (log, replication, disk) are not counted again: the [`GaugeCollector`] shows their current values when `/metrics` is asked for.
 //! Each node has its own registry, and the text always has the same order.
 //!
 //! The text has the format of Prometheus (0.0.4), or OpenMetrics 1.0 for clients that prefer it.
@@ -45,7 +45,7 @@ pub struct Metrics {
     /// Keys and certificates.
     pub access: AccessMetrics,
     /// Figures that are read when they are asked for.
-    pub board: Board,
+    pub board: GaugeCollector,
     registry: Arc<Registry>,
 }
 
@@ -129,7 +129,7 @@ impl Metrics {
     /// Creates all metrics, at zero.
     pub fn new() -> Metrics {
         let mut registry = Registry::with_prefix("hourmark");
-        let board = Board::default();
+        let board = GaugeCollector::default();
         let metrics = (
             IngestMetrics::register(registry.sub_registry_with_prefix("ingest")),
             AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate")),
@@ -268,7 +268,7 @@ impl QueryMetrics {
 
 /// The state of a node and its partitions at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Figures {
+pub struct Gauges {
     /// Bytes of the entries that this node's write-ahead log holds for its partitions.
     pub log_bytes: u64,
     /// Bytes of all files of the node.
@@ -280,12 +280,12 @@ pub struct Figures {
     /// Attempts at appends that were repeated since the start.
     pub append_retries: u64,
     /// By partition.
-    pub partitions: BTreeMap<u16, PartitionFigures>,
+    pub partitions: BTreeMap<u16, PartitionGauges>,
 }
 
 /// The state of a partition on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PartitionFigures {
+pub struct PartitionGauges {
     /// Whether this node leads it.
     pub is_leader: bool,
     /// Raft's term.
@@ -302,18 +302,18 @@ pub struct PartitionFigures {
     pub quarantined: u64,
 }
 
-/// Shows the figures of the last call of [`Board::show`].
+/// Shows the figures of the last call of [`GaugeCollector::show`].
 #[derive(Debug, Clone, Default)]
-pub struct Board(Arc<Mutex<Figures>>);
+pub struct GaugeCollector(Arc<Mutex<Gauges>>);
 
-impl Board {
+impl GaugeCollector {
     /// Replaces the figures.
-    pub fn show(&self, figures: Figures) {
+    pub fn show(&self, figures: Gauges) {
         *lock(&self.0) = figures;
     }
 }
 
-impl Collector for Board {
+impl Collector for GaugeCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let figures = lock(&self.0).clone();
         let log_bytes = ConstGauge::new(figures.log_bytes);
@@ -347,7 +347,7 @@ impl Collector for Board {
     }
 }
 
-type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionFigures) -> f64);
+type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionGauges) -> f64);
 
 /// The gauges of each partition, with the label `partition`.
 const PARTITION_GAUGES: [PartitionGauge; 7] = [
@@ -378,9 +378,9 @@ mod tests {
         metrics.ingest.accepted.inc_by(7);
         metrics.ingest.in_flight_bytes.set(12);
         metrics.ingest.append_seconds.observe(0.003);
-        let partition = |lag_events| PartitionFigures { lag_events, lag_ms: 1500, ..PartitionFigures::default() };
+        let partition = |lag_events| PartitionGauges { lag_events, lag_ms: 1500, ..PartitionGauges::default() };
         let partitions = [(1, partition(5)), (0, partition(3))].into();
-        metrics.board.show(Figures { log_bytes: 99, partitions, ..Figures::default() });
+        metrics.board.show(Gauges { log_bytes: 99, partitions, ..Gauges::default() });
         let text = metrics.text(Exposition::OpenMetrics);
         for line in [
             "# HELP hourmark_ingest_events_accepted Events made durable and counted.\n",
@@ -401,7 +401,7 @@ mod tests {
     #[test]
     fn metrics_that_the_documentation_names_exist() {
         let metrics = Metrics::new();
-        metrics.board.show(Figures { partitions: [(0, PartitionFigures::default())].into(), ..Figures::default() });
+        metrics.board.show(Gauges { partitions: [(0, PartitionGauges::default())].into(), ..Gauges::default() });
         let text = metrics.text(Exposition::Prometheus);
         let is_of_a_name = |letter: char| letter == '_' || letter.is_ascii_alphanumeric();
         let mut found = 0;
@@ -423,9 +423,9 @@ mod tests {
     #[test]
     fn what_left_the_node_is_no_longer_shown() {
         let metrics = Metrics::new();
-        metrics.board.show(Figures { partitions: [(4, PartitionFigures::default())].into(), ..Figures::default() });
+        metrics.board.show(Gauges { partitions: [(4, PartitionGauges::default())].into(), ..Gauges::default() });
         assert!(metrics.text(Exposition::OpenMetrics).contains("partition=\"4\""));
-        metrics.board.show(Figures::default());
+        metrics.board.show(Gauges::default());
         assert!(!metrics.text(Exposition::OpenMetrics).contains("partition=\"4\""));
     }
 }

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, Offset, PartitionId};
-use hourmark_api::{Digest, QuarantinedEntry, SecurityAnswer, SettingsAnswer};
-use hourmark_metrics::{Figures, PartitionFigures};
+use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_metrics::{Gauges, PartitionGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
@@ -53,8 +53,8 @@ impl Source for NodeSource {
         self.cluster.status()
     }
 
-    fn settings(&self) -> SettingsAnswer {
-        SettingsAnswer {
+    fn settings(&self) -> SettingsResponse {
+        SettingsResponse {
             relative_accuracy: self.settings.relative_accuracy,
             lateness_ms: self.settings.lateness_ms,
             partitions: self.cluster.partitions().len(),
@@ -62,7 +62,7 @@ impl Source for NodeSource {
         }
     }
 
-    fn security(&self) -> SecurityAnswer {
+    fn security(&self) -> SecurityResponse {
         self.exposure.answer()
     }
 
@@ -137,7 +137,7 @@ impl Source for NodeSource {
         self.query.scrape(prefix, apps_max).await
     }
 
-    async fn figures(&self) -> Figures {
+    async fn figures(&self) -> Gauges {
         self.exposure.measure();
         let disk_bytes = self.disk_used_bytes().await.unwrap_or(0);
         let log = self.cluster.log_activity();
@@ -146,7 +146,7 @@ impl Source for NodeSource {
         let number = |offset: Option<Offset>| offset.map_or(0, |offset| offset.0);
         let partitions = status.partitions.iter().map(|partition| {
             let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
-            let figures = PartitionFigures {
+            let figures = PartitionGauges {
                 is_leader: leaderships.contains_key(&partition.id),
                 term: partition.term.0,
                 commit_offset: number(partition.commit_offset),
@@ -159,7 +159,7 @@ impl Source for NodeSource {
         });
         // The status has all partitions of the cluster, with their leaders' figures where this node has no replica.
         let held = status.partitions.iter().filter(|partition| self.cluster.replica(partition.id).is_some());
-        Figures {
+        Gauges {
             log_bytes: held.map(|partition| partition.log_bytes).sum(),
             disk_bytes,
             log_fsyncs: log.syncs,

@@ -1,13 +1,14 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::current_settings::{self, CurrentSettings};
-use super::outcomes::{self, Question};
+use super::outcomes::{self, OutcomeRequest};
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::join_all;
 use hourmark_model::domain::{
-    EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits, Verdict, Verdicts, Window,
+    DedupResult, DedupResults, EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits,
+    Window,
 };
 use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS, LEVEL_SCANS};
 use hourmark_query::Conditions as _;
@@ -60,7 +61,7 @@ impl Commands {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
         let (offset, is_repeat) = self.append(partition, command, identity).await?;
-        let (question, deadline) = (Question { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
+        let (question, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
         let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
         let erased =
             erased.ok_or_else(|| CommandError::Unavailable(format!("partition {partition} is not done yet")))?;
@@ -93,11 +94,11 @@ impl Commands {
         let entry = Entry::Command(CommandEntry { envelope, command }).encode();
         let appended =
             self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
-        let verdicts: Option<Verdicts> = postcard::from_bytes(&appended.answer).ok();
+        let verdicts: Option<DedupResults> = postcard::from_bytes(&appended.answer).ok();
         match verdicts.as_ref().map(|verdicts| (verdicts.offset, &verdicts.parts[..])) {
-            Some((offset, [Verdict::Accepted])) => Ok((Offset(offset), false)),
-            Some((_, [Verdict::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
-            Some((_, [Verdict::TableFull])) => {
+            Some((offset, [DedupResult::Accepted])) => Ok((Offset(offset), false)),
+            Some((_, [DedupResult::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
+            Some((_, [DedupResult::TableFull])) => {
                 Err(CommandError::Unavailable(format!("partition {partition} remembers as many senders as it can")))
             }
             _ => Err(CommandError::Unavailable(format!("partition {partition} cannot tell the command from a repeat"))),
@@ -106,7 +107,7 @@ impl Commands {
 
     /// Waits a little for all replicas, and returns the nodes that have not stored the command's effect by then.
     async fn pending_nodes(&self, partition: PartitionId, offset: Offset) -> Vec<NodeId> {
-        let (question, deadline) = (Question { offset, is_durable: true }, Instant::now() + REPLICAS_TIMEOUT);
+        let (question, deadline) = (OutcomeRequest { offset, is_durable: true }, Instant::now() + REPLICAS_TIMEOUT);
         let asked = self.cluster.holders(partition).into_iter().map(|node| async move {
             let is_done = self.cluster.is_alive(node)
                 && outcomes::ask(&self.cluster, partition, Target::Node(node), question, deadline).await.is_some();

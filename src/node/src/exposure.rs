@@ -1,7 +1,7 @@
 //! What of a node is open to the network.
 
 use cluster::Cluster;
-use hourmark_api::SecurityAnswer;
+use hourmark_api::SecurityResponse;
 use hourmark_config::Config;
 use hourmark_metrics::AccessMetrics;
 use hourmark_server::access::KeyGate;
@@ -46,8 +46,8 @@ impl Exposure {
     }
 
     /// What `/v1/cluster` says.
-    pub fn answer(&self) -> SecurityAnswer {
-        SecurityAnswer {
+    pub fn answer(&self) -> SecurityResponse {
+        SecurityResponse {
             needs_key: self.gate.is_closed(),
             https: self.has_https,
             nodes_encrypted: self.cluster.access().is_encrypted(),

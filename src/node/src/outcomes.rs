@@ -1,6 +1,6 @@
 //! Asks a replica what a command has done, and answers that.
 //!
-//! Question and answer are sealed layouts (version 128, CRC32C) of a [`Question`] and an `Option` of [`Erased`] in postcard. The first
+//! Question and answer are sealed layouts (version 128, CRC32C) of a [`OutcomeRequest`] and an `Option` of [`Erased`] in postcard. The first
 //! byte tells them from the questions of `query`.
 
 use bytes::Bytes;
@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Asks for the outcome of a command.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct Question {
+pub struct OutcomeRequest {
     /// Where the command stands in the log.
     pub offset: Offset,
     /// Only once it is in the replica's store, so that no restart shows the state before it.
@@ -37,7 +37,7 @@ pub async fn ask(
     cluster: &Cluster,
     partition: PartitionId,
     target: Target,
-    question: Question,
+    question: OutcomeRequest,
     deadline: Instant,
 ) -> Option<Erased> {
     while Instant::now() < deadline {
@@ -58,7 +58,7 @@ pub fn is_question(request: &[u8]) -> bool {
 /// Answers for this node's replica.
 pub async fn serve(store: &Store, partition: PartitionId, request: &[u8]) -> Bytes {
     let outcome = async {
-        let Question { offset, is_durable } = codec::open(LAYOUT, VERSION, request).ok()?.last_value().ok()?;
+        let OutcomeRequest { offset, is_durable } = codec::open(LAYOUT, VERSION, request).ok()?.last_value().ok()?;
         let state = store.find(partition)?;
         state.watch_consumed().wait_for(|consumed| consumed.through >= Some(offset)).await.ok()?;
         if is_durable && state.figures().durable < Some(offset) {

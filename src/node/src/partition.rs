@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
-use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
 use hourmark_query::Conditions as _;
 use hourmark_store::PartitionState;
 use std::io;
@@ -45,7 +45,7 @@ impl hourmark_aggregate::Partition for LedPartition {
         self.state.check(checkpoint).map_err(|error| error.to_string())
     }
 
-    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError> {
+    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointResult, ProposeError> {
         let appended = self.replica.propose(term, entry, deadline).await.map_err(|error| match error {
             AppendError::DiskFull | AppendError::NotLeading => ProposeError::NotAppended(error.to_string()),
             AppendError::TooLarge => ProposeError::Unfit(error.to_string()),
@@ -53,7 +53,7 @@ impl hourmark_aggregate::Partition for LedPartition {
                 ProposeError::Unknown(error.to_string())
             }
         })?;
-        CheckpointAnswer::decode(&appended.answer).map_err(|error| ProposeError::Unknown(error.to_string()))
+        CheckpointResult::decode(&appended.answer).map_err(|error| ProposeError::Unknown(error.to_string()))
     }
 
     fn consumed(&self) -> Consumed {

@@ -10,7 +10,7 @@ use hourmark_model::format::{
     AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours, StoredScan,
     StoredSummary,
 };
-use hourmark_query::{AskError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
+use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_store::{PartitionState, Store};
 use std::ops::Range;
 use tokio::time::{Instant, timeout_at};
@@ -28,9 +28,9 @@ impl Partitions for ClusterPartitions {
         self.0.slots()[usize::from(slot)]
     }
 
-    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError> {
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let answer = self.0.call(partition, Target::Leader, request, deadline).await;
-        answer.map_err(|error| AskError(error.to_string()))
+        answer.map_err(|error| CallError(error.to_string()))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Why a question has no answer.
 
-use crate::promql::Refusal;
+use crate::promql::PromqlError;
 use crate::read::replica::ReadError;
 use crate::response::AsOf;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub enum Error {
     InvalidParameter(#[from] InvalidParameter),
     /// A PromQL query is invalid, or exceeds a limit.
     #[error(transparent)]
-    Promql(#[from] Refusal),
+    Promql(#[from] PromqlError),
     /// The query did not finish within this time.
     #[error("this takes more than {} s: ask for fewer apps or a shorter range", .0.as_secs())]
     TimedOut(Duration),

@@ -5,11 +5,11 @@ use super::limits::{RangeLimit, UnreadLimit};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::{HourRow, Version};
-use crate::cache::responses::{AnswerCache, SerializedAnswer};
+use crate::cache::responses::{ResponseCache, SerializedResponse};
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
 use crate::read::led_partitions::{HoursPage, Summary, merge_apps};
-use crate::read::message::{ANSWER_HOURS_MAX, Answer, HoursQuestion, Question, Request, decode_answer};
+use crate::read::message::{ANSWER_HOURS_MAX, HoursRequest, LeaderRequest, LeaderResponse, Request, decode_answer};
 use crate::read::partitions::{Conditions, Partitions};
 use crate::read::replica::{AppsPage, Progress, ReadError, StoredReads};
 use crate::read::serve::{ROWS_PER_TURN, SUMMARY_HOURS_PER_READ};
@@ -48,7 +48,7 @@ struct Inner {
     conditions: Arc<dyn Conditions>,
     settings: Settings,
     rollup_cache: RollupCache,
-    answer_cache: AnswerCache,
+    answer_cache: ResponseCache,
     /// Linearizable questions for the same hour share reads.
     shared_hours: SharedReads<(AppId, Hour), OneHour>,
     range_limit: RangeLimit,
@@ -91,7 +91,7 @@ impl Query {
             stored,
             conditions,
             rollup_cache: RollupCache::new(settings.cache_bytes_max - answers_bytes_max, metrics.clone()),
-            answer_cache: AnswerCache::new(answers_bytes_max),
+            answer_cache: ResponseCache::new(answers_bytes_max),
             shared_hours: SharedReads::default(),
             range_limit: RangeLimit::new(settings.ranges_max),
             unread_limit: UnreadLimit::new(settings.unread_bytes_max),
@@ -122,7 +122,7 @@ impl Query {
         self.inner.partitions.all()
     }
 
-    pub fn answer_cache(&self) -> &AnswerCache {
+    pub fn answer_cache(&self) -> &ResponseCache {
         &self.inner.answer_cache
     }
 
@@ -171,7 +171,7 @@ impl Query {
         selection: HourSelection,
         consistency: &Consistency,
         mut writer: HoursWriter,
-    ) -> Result<(SerializedAnswer, Option<AsOf>), Error> {
+    ) -> Result<(SerializedResponse, Option<AsOf>), Error> {
         let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
         let source = self.source(&app, consistency).await?;
         let _permit = self.inner.range_limit.acquire(consistency, source.deadline).await?;
@@ -245,8 +245,8 @@ impl Query {
         if let Some(progress) = self.inner.stored.progress(partition) {
             return Some(progress);
         }
-        match self.ask_leader(partition, Question::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
-            Ok(Answer::Progress(progress)) => Some(progress),
+        match self.ask_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
+            Ok(LeaderResponse::Progress(progress)) => Some(progress),
             _ => None,
         }
     }
@@ -278,8 +278,8 @@ impl Query {
             },
             Consistency::Linearizable => {
                 let deadline = Instant::now() + self.inner.settings.read_timeout;
-                match self.ask_leader(partition, Question::Apps(selection.clone()), deadline).await? {
-                    Answer::Apps(page) => Ok((page, None)),
+                match self.ask_leader(partition, LeaderRequest::Apps(selection.clone()), deadline).await? {
+                    LeaderResponse::Apps(page) => Ok((page, None)),
                     other => Err(mismatch(&other)),
                 }
             }
@@ -335,9 +335,9 @@ impl Query {
         let app = selection.app.clone();
         let cached = self.inner.rollup_cache.rows(&selection);
         let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();
-        let question = Question::Hours(HoursQuestion { selection, cached: cached_versions });
+        let question = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
         let answer = self.ask_leader(source.partition, question, source.deadline).await?;
-        let Answer::Hours { is_known, rows, has_more } = answer else { return Err(mismatch(&answer)) };
+        let LeaderResponse::Hours { is_known, rows, has_more } = answer else { return Err(mismatch(&answer)) };
         let cached: BTreeMap<Hour, Arc<StoredRollup>> = cached.into_iter().map(|row| (row.hour, row.stored)).collect();
         let mut page = HoursPage { rows: Vec::with_capacity(rows.len()), has_more, is_known };
         for (index, row) in rows.into_iter().enumerate() {
@@ -368,13 +368,13 @@ impl Query {
     /// Returns the summary, and whether the app has events in any hour.
     async fn ask_summary(&self, source: &Source, app: &AppId, range: Range<Hour>) -> Result<(Summary, bool), Error> {
         let hours_max = self.inner.settings.summary_hours_max;
-        let question = Question::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
+        let question = LeaderRequest::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
         match self.ask_leader(source.partition, question, source.deadline).await? {
-            Answer::Summary { is_known, hours, row } => {
+            LeaderResponse::Summary { is_known, hours, row } => {
                 let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
                 Ok((Summary { hours, rollup }, is_known))
             }
-            Answer::TooManyHours => Err(Error::TooManyHours(hours_max)),
+            LeaderResponse::TooManyHours => Err(Error::TooManyHours(hours_max)),
             other => Err(mismatch(&other)),
         }
     }
@@ -408,9 +408,9 @@ impl Query {
     pub(crate) async fn ask_leader(
         &self,
         partition: PartitionId,
-        question: Question,
+        question: LeaderRequest,
         deadline: Instant,
-    ) -> Result<Answer, Error> {
+    ) -> Result<LeaderResponse, Error> {
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
@@ -437,13 +437,13 @@ impl Query {
     }
 }
 
-pub(crate) fn mismatch(answer: &Answer) -> Error {
+pub(crate) fn mismatch(answer: &LeaderResponse) -> Error {
     let kind = match answer {
-        Answer::Hours { .. } => "hours",
-        Answer::Summary { .. } | Answer::TooManyHours => "a summary",
-        Answer::Apps(_) => "apps",
-        Answer::Progress(_) => "progress",
-        Answer::Scan(_) => "a scan",
+        LeaderResponse::Hours { .. } => "hours",
+        LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
+        LeaderResponse::Apps(_) => "apps",
+        LeaderResponse::Progress(_) => "progress",
+        LeaderResponse::Scan(_) => "a scan",
     };
     Error::Failed(format!("the leader answered another question, with {kind}"))
 }

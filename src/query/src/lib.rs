@@ -37,7 +37,7 @@ pub mod testing;
 pub use execute::Query;
 pub use read::led_partitions::LedPartitions;
 pub use read::message::VERSION as MESSAGE_VERSION;
-pub use read::partitions::{AskError, Conditions, Partitions};
+pub use read::partitions::{CallError, Conditions, Partitions};
 pub use read::replica::{LeaderReads, Progress, ReadError, StoredReads};
 pub use read::serve::answer_while_starting;
 pub use settings::Settings;

@@ -1,6 +1,6 @@
 //! A cluster in memory for tests, which control its stored rows, open windows and leaders.
 
-use super::{AskError, Conditions, Partitions, Query, Settings};
+use super::{CallError, Conditions, Partitions, Query, Settings};
 use crate::read::led_partitions::{LedPartitions, merge_apps};
 use crate::read::replica::*;
 use async_trait::async_trait;
@@ -8,7 +8,9 @@ use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{AppId, EventTime, Hour, Quarter, ResponseTime, Rollup, SketchConfig, Window, slot_of};
+use hourmark_model::domain::{
+    AppId, EventTime, Hour, QuarterHour, ResponseTime, Rollup, SketchConfig, Window, slot_of,
+};
 use hourmark_model::format::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, ScanSelection, Scanned, StoredApps,
     StoredAt, StoredHours, StoredRollup, StoredScan, StoredSummary,
@@ -121,7 +123,7 @@ impl Fake {
     }
 
     /// Records an event with its quarter in the open windows.
-    pub fn record_in(&self, name: &str, quarter: Quarter, ns: u64) {
+    pub fn record_in(&self, name: &str, quarter: QuarterHour, ns: u64) {
         let mut state = self.state();
         let rollup = state.open.entry((app(name), quarter.hour())).or_default();
         rollup.record_in(Some(quarter.place()), [ResponseTime(ns)].into_iter(), 0, &self.settings.sketch);
@@ -359,7 +361,7 @@ impl Partitions for Fake {
         PartitionId(slot % self.partitions)
     }
 
-    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError> {
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let leaders = self.state().leaders.clone();
         // Other questions may be asked meanwhile.
         match leaders {
@@ -374,7 +376,7 @@ impl Partitions for Fake {
             }
             Leaders::Missing => {
                 tokio::time::sleep_until(deadline).await;
-                Err(AskError("no leader".to_owned()))
+                Err(CallError("no leader".to_owned()))
             }
             Leaders::Moved(times) => {
                 self.set_leaders(if times <= 1 { Leaders::Answer } else { Leaders::Moved(times - 1) });

@@ -2,13 +2,13 @@
 
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use crate::cells::number::Marks;
-use crate::cells::rules::{APP, Cells, Flaw, KIND, Rules, shown};
+use crate::cells::rules::{APP, Cells, KIND, RowError, Rules, shown};
 use crate::detect::columns::Choice;
 use crate::formats::access_log::AccessLog;
 use crate::formats::gatling;
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
-use crate::ndjson::{DOUBTED_MIN, LINE_BYTES_MAX, Parser};
+use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX, Parser};
 use crate::stages::encoding::text;
 use crate::stages::quoted_lines::BREAK;
 use crate::stages::rows::Rows;
@@ -208,9 +208,9 @@ impl Layout {
 impl Shape {
     /// The cells of a line; `None` for one that is not meant to be an event.
     #[inline]
-    fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+    fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
         if line.len() > LINE_BYTES_MAX {
-            return Err(Flaw::new(Reason::LineTooLong, Reason::LineTooLong.to_string()));
+            return Err(RowError::new(Reason::LineTooLong, Reason::LineTooLong.to_string()));
         }
         match self {
             Shape::Table(table) => table.cells(line),
@@ -229,22 +229,22 @@ impl Mapped {
             let cells = match self.shape.cells(line) {
                 Ok(Some(cells)) if self.is_request(&cells) => cells,
                 Ok(_) => continue,
-                Err(flaw) => {
-                    self.refuse(&mut rejections, number, line, b"", flaw);
+                Err(row_error) => {
+                    self.refuse(&mut rejections, number, line, b"", row_error);
                     continue;
                 }
             };
             let app = rules.fixed_app.as_ref().map_or(&cells[APP][..], String::as_bytes);
             let added = rules.read(&cells, &mut last_day).and_then(|(time, value)| {
-                if value >= DOUBTED_MIN || !sink.add_known(app, time, value) {
+                if value >= AMBIGUOUS_MIN || !sink.add_known(app, time, value) {
                     let app = self.app(app, &mut rejections)?;
-                    rejections.doubt(&app, value);
+                    rejections.error(&app, value);
                     sink.add(number, &app, time, value);
                 }
                 Ok(())
             });
-            if let Err(flaw) = added {
-                self.refuse(&mut rejections, number, line, app, flaw);
+            if let Err(row_error) = added {
+                self.refuse(&mut rejections, number, line, app, row_error);
             }
         }
         rejections
@@ -259,14 +259,14 @@ impl Mapped {
         kinds.is_empty() || (kinds.iter().any(|kind| kind.as_bytes() == &cells[KIND][..]) && !is_declaration())
     }
 
-    fn app<'a>(&self, cell: &'a [u8], rejections: &mut Rejections) -> Result<Cow<'a, str>, Flaw> {
+    fn app<'a>(&self, cell: &'a [u8], rejections: &mut Rejections) -> Result<Cow<'a, str>, RowError> {
         let app = text(cell);
         if app.is_empty() {
             return Err(self.rules.missing(Field::AppId, APP));
         }
         if AppId::check(&app).is_err() {
             let why = "is no app: that has 1 to 256 bytes without control characters and line breaks";
-            return Err(Flaw::new(Reason::BadAppId, format!("{} {} {why}", self.rules.names[APP], shown(&app))));
+            return Err(RowError::new(Reason::BadAppId, format!("{} {} {why}", self.rules.names[APP], shown(&app))));
         }
         if matches!(app, Cow::Owned(_)) {
             rejections.warn("the input is not UTF-8", || {
@@ -277,9 +277,9 @@ impl Mapped {
     }
 
     #[cold]
-    fn refuse(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], flaw: Flaw) {
+    fn refuse(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
         if !matches!(&self.shape, Shape::Table(table) if table.is_no_row(line)) {
-            rejections.add_explained(number, flaw.reason, &text(app), flaw.message);
+            rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
         }
     }
 }

@@ -24,7 +24,7 @@ pub struct Mapping {
     /// How to read 1,234 and 1.234.
     pub decimal: Option<DecimalMark>,
     /// How messages name these options.
-    pub voice: Voice,
+    pub voice: OptionStyle,
 }
 
 impl Mapping {
@@ -40,7 +40,7 @@ impl Mapping {
 
 /// Who reads a message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Voice {
+pub enum OptionStyle {
     /// A user of the command line.
     Flags,
     /// A client of the HTTP API.
@@ -50,14 +50,14 @@ pub enum Voice {
     Both,
 }
 
-impl Voice {
+impl OptionStyle {
     /// An option with its value, as this reader writes it.
     pub fn option(self, flag: &str, value: &str) -> String {
         let parameter = format!("?{}={value}", flag.replace('-', "_"));
         match self {
-            Voice::Flags => format!("--{flag} {value}"),
-            Voice::Parameters => parameter,
-            Voice::Both => format!("--{flag} {value} (over HTTP {parameter})"),
+            OptionStyle::Flags => format!("--{flag} {value}"),
+            OptionStyle::Parameters => parameter,
+            OptionStyle::Both => format!("--{flag} {value} (over HTTP {parameter})"),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The reasons for refusing a line. Each has a stable code for clients.
 
-use super::ndjson::{DOUBTED_MIN, app_and_time};
+use super::ndjson::{AMBIGUOUS_MIN, app_and_time};
 use super::syntax;
-use crate::{Voice, explain_time};
+use crate::{OptionStyle, explain_time};
 use hourmark_model::domain::{AppId, ResponseTime};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -230,8 +230,8 @@ impl Rejections {
 
     /// Warns if the response time of an event is more likely in another unit.
     #[inline]
-    pub fn doubt(&mut self, app: &str, value: ResponseTime) {
-        if value >= DOUBTED_MIN {
+    pub fn error(&mut self, app: &str, value: ResponseTime) {
+        if value >= AMBIGUOUS_MIN {
             self.warn_of_days(app, value);
         }
     }
@@ -239,8 +239,8 @@ impl Rejections {
     #[cold]
     fn warn_of_days(&mut self, app: &str, value: ResponseTime) {
         self.warn("a response took days", || {
-            let (ms, option) = (value.as_ms(), Voice::Both.option("unit", "us|ns"));
-            let days = ms / DOUBTED_MIN.as_ms();
+            let (ms, option) = (value.as_ms(), OptionStyle::Both.option("unit", "us|ns"));
+            let days = ms / AMBIGUOUS_MIN.as_ms();
             format!("{ms} ms, {days:.1} days, in app {app}. Is that the right unit? If not, erase these events and send them with {option}")
         });
     }

@@ -38,7 +38,7 @@ fn mapping(options: &str) -> Mapping {
         timezone: given("zone").map(|text| text.parse().unwrap()),
         date_order: given("order").map(|text| text.parse().unwrap()),
         decimal: given("decimal").map(|text| text.parse().unwrap()),
-        voice: Voice::Flags,
+        voice: OptionStyle::Flags,
     }
 }
 

@@ -8,7 +8,7 @@ use super::rows::{RowBatch, flush_since};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
-use crate::dedup::{EdgeSlot, ProducerSlot};
+use crate::dedup::{IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
@@ -103,13 +103,13 @@ impl Policy {
 }
 
 /// The write-out of one partition. If it is dropped before it is durable, all it has captured counts as changed again.
-struct WriteOut {
+struct Flush {
     shared: Arc<Shared>,
     captured: Option<Captured>,
     _exclusive: OwnedMutexGuard<()>,
 }
 
-impl WriteOut {
+impl Flush {
     fn write(&self) -> Result<usize, Error> {
         let Some(captured) = &self.captured else { return Ok(0) };
         self.shared.write(captured).inspect_err(|error| self.shared.report(captured.generation, error))
@@ -122,7 +122,7 @@ impl WriteOut {
     }
 }
 
-impl Drop for WriteOut {
+impl Drop for Flush {
     fn drop(&mut self) {
         if let Some(captured) = self.captured.take() {
             let mut recent = self.shared.lock_recent();
@@ -139,7 +139,7 @@ struct Captured {
     /// Those that are not durable yet.
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
-    edges: Vec<(Piece, PieceValue<EdgeSlot>)>,
+    edges: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
     overlays: Vec<Arc<Mutex<Overlay>>>,
     consumed_bytes: u64,
     behind_since: Option<Instant>,
@@ -190,20 +190,20 @@ pub(crate) async fn write_out(states: Vec<Exclusive>) -> Result<usize, Error> {
     let (outs, outcome) = tasks
         .background(move || {
             let losses = rows.losses();
-            let written: Result<usize, Error> = outs.iter().map(WriteOut::write).sum();
+            let written: Result<usize, Error> = outs.iter().map(Flush::write).sum();
             let outcome =
                 written.and_then(|written| flush_since(&*rows, losses).map(|()| written).map_err(Error::from));
             (outs, outcome)
         })
         .await;
     if outcome.is_ok() {
-        tasks.blocking(move || outs.into_iter().for_each(WriteOut::written)).await;
+        tasks.blocking(move || outs.into_iter().for_each(Flush::written)).await;
     }
     outcome
 }
 
 /// Captures the changes of a partition; `None` if there are none.
-fn capture((state, exclusive): Exclusive) -> Option<WriteOut> {
+fn capture((state, exclusive): Exclusive) -> Option<Flush> {
     let shared = Arc::clone(&state.shared);
     let captured = {
         let _long_hold = shared.begin_long_hold();
@@ -214,7 +214,7 @@ fn capture((state, exclusive): Exclusive) -> Option<WriteOut> {
         shared.lock().recent_dirty = recent.dirty();
         Captured { taken, ..captured }
     };
-    Some(WriteOut { shared, captured: Some(captured), _exclusive: exclusive })
+    Some(Flush { shared, captured: Some(captured), _exclusive: exclusive })
 }
 
 impl PartitionState {

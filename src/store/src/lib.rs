@@ -46,5 +46,5 @@ pub use flush::{Backlog, Policy};
 pub use read::Reader;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
-pub use state::{Account, Figures, PartitionState};
+pub use state::{Account, Gauges, PartitionState};
 pub use store::{DIRECTORY, Engine, Store};

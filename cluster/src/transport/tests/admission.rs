@@ -36,9 +36,9 @@ async fn answerer_refuses_even_where_the_caller_would_go_on() {
     let _two = node(&network, 2).await;
     let foreign = Identity { cluster: ClusterId(0xdd), node: NodeId(1) };
     let hellos = [
-        (Hello::node(foreign, NodeId(2), Lane::Bulk, false), Verdict::OtherCluster),
-        (Hello::node(identity(1), NodeId(3), Lane::Control, false), Verdict::OtherNode),
-        (Hello::node(identity(2), NodeId(2), Lane::Control, false), Verdict::SameNode),
+        (Hello::node(foreign, NodeId(2), Lane::Bulk, false), Acceptance::OtherCluster),
+        (Hello::node(identity(1), NodeId(3), Lane::Control, false), Acceptance::OtherNode),
+        (Hello::node(identity(2), NodeId(2), Lane::Control, false), Acceptance::SameNode),
     ];
     for (hello, verdict) in hellos {
         let mut hand = Hand::new(network.raw("2").unwrap());
@@ -121,7 +121,7 @@ async fn stranger_is_cut_off_above_its_limits() {
     let limits = Limits { stranger_bytes_max: 100, ..Limits::default() };
     let mut two = node_with(&network, identity(2), limits).await;
     let mut hand = Hand::new(network.raw("2").unwrap());
-    assert_eq!(hand.greet(&Hello::stranger()).await, Welcome::new(1, Verdict::Welcome, identity(2)));
+    assert_eq!(hand.greet(&Hello::stranger()).await, Welcome::new(1, Acceptance::Welcome, identity(2)));
     hand.request(1, Request { kind: ALLOWED, ..sized(100) }).await;
     assert_eq!(two.next().await.request.body[0].len(), 100);
     hand.read().await.expect("the first request was dropped by the test, which is an answer");
@@ -185,7 +185,7 @@ async fn nodes_do_not_take_the_place_of_strangers() {
     let two = node_with(&network, identity(2), Limits { strangers_max: 1, ..Limits::default() }).await;
     let _nodes = [Hand::connect(&network, 1, 2).await, Hand::connect(&network, 3, 2).await];
     let mut stranger = Hand::new(network.raw("2").unwrap());
-    assert_eq!(stranger.greet(&Hello::stranger()).await.verdict, Verdict::Welcome);
+    assert_eq!(stranger.greet(&Hello::stranger()).await.verdict, Acceptance::Welcome);
     assert_eq!(two.transport.stats().connections_accepted, 3);
     let start = Instant::now();
     stranger.closed().await;

@@ -21,7 +21,7 @@ use cluster_base::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, Entry, OpenSelection, OpenTable, OpenWindows};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, OpenSelection, OpenTable, OpenWindows};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -61,7 +61,7 @@ pub struct State {
     /// The `consumed` offset that `filling` builds on: that of the stored rollups once the checkpoint under way is applied.
     base: Option<Offset>,
     filling: Filling,
-    under_way: Option<UnderWay>,
+    under_way: Option<InFlight>,
     /// The watermark before idle time advanced it, while the checkpoint with the new one is under way. Reads get this one,
     /// because a new leader would continue from it if the checkpoint were lost.
     before_idleness_ms: Option<u64>,
@@ -77,7 +77,7 @@ pub struct State {
 }
 
 /// A checkpoint that was proposed and has no answer yet.
-struct UnderWay {
+struct InFlight {
     base: Option<Offset>,
     through: Offset,
     table: Arc<WindowTable>,
@@ -300,7 +300,7 @@ impl State {
             }
             Ok(entry)
         };
-        self.under_way = Some(UnderWay { base: self.base, through, table, erasures: self.filling.erasures.take() });
+        self.under_way = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
         self.base = Some(through);
         self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
@@ -326,27 +326,27 @@ impl State {
     }
 
     /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other answer ends the aggregator.
-    fn checkpoint_done(&mut self, answer: Result<CheckpointAnswer, ProposeError>) -> Result<(), ActorProcessingErr> {
+    fn checkpoint_done(&mut self, answer: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
         let under_way = self.under_way.take().ok_or("an answer without a checkpoint under way")?;
         self.before_idleness_ms = None;
         self.half_full_at = None;
         self.arguments.progress.set_waits_for_log(false);
         self.bound_lag();
         let metrics = &self.arguments.metrics;
-        if !matches!(answer, Ok(CheckpointAnswer::Applied) | Err(ProposeError::Unfit(_))) {
+        if !matches!(answer, Ok(CheckpointResult::Applied) | Err(ProposeError::Unfit(_))) {
             metrics.checkpoints_failed.inc();
         }
         if matches!(answer, Err(ProposeError::Unknown(_))) {
             history::record(Observation::CheckpointOutcomeUnknown);
         }
         match answer? {
-            CheckpointAnswer::Applied => {
+            CheckpointResult::Applied => {
                 metrics.checkpoints.inc();
                 metrics.quarantined.inc_by(under_way.table.quarantined().len() as u64);
                 metrics.late.inc_by(under_way.table.late());
                 Ok(())
             }
-            CheckpointAnswer::Skipped => Err("another checkpoint was applied first".into()),
+            CheckpointResult::Skipped => Err("another checkpoint was applied first".into()),
         }
     }
 
@@ -434,7 +434,7 @@ impl Proposal {
         &self,
         entry: Bytes,
         aggregator: &ActorRef<AggregatorMessage>,
-    ) -> Result<CheckpointAnswer, ProposeError> {
+    ) -> Result<CheckpointResult, ProposeError> {
         self.metrics.checkpoint_bytes.inc_by(entry.len() as u64);
         let mut backoff = Backoff::new(REFUSED_PAUSE_MIN, REFUSED_PAUSE_MAX);
         loop {

@@ -7,7 +7,7 @@
 
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
-use hourmark_model::format::{CheckpointAnswer, OpenSelection, OpenWindows};
+use hourmark_model::format::{CheckpointResult, OpenSelection, OpenWindows};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub enum AggregatorMessage {
     /// Time to check whether a checkpoint is due.
     Tick,
     /// The log has answered the proposed checkpoint.
-    CheckpointDone(Result<CheckpointAnswer, ProposeError>),
+    CheckpointDone(Result<CheckpointResult, ProposeError>),
     /// Reads open windows.
     Read(Read),
     /// A read was refused, because it would have waited too long.

@@ -6,7 +6,7 @@
 
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, EventTime, Hour, Quarter, ResponseTime, Rollup, SketchConfig, Values, Window};
+use hourmark_model::domain::{AppId, EventTime, Hour, QuarterHour, ResponseTime, Rollup, SketchConfig, Values, Window};
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
@@ -64,16 +64,16 @@ impl WindowKey {
     /// The lowest bit says whether the others are a quarter to keep apart. If not, they are the first quarter of the hour.
     pub fn at(time: EventTime, window: Window) -> WindowKey {
         let (mask, flag) = if window == Window::Quarter { (!0, 1) } else { (!3, 0) };
-        WindowKey((Quarter::at(time).0 & mask) << 1 | flag)
+        WindowKey((QuarterHour::at(time).0 & mask) << 1 | flag)
     }
 
     /// Its hour.
     pub fn hour(self) -> Hour {
-        Quarter(self.0 >> 1).hour()
+        QuarterHour(self.0 >> 1).hour()
     }
 
     fn quarter(self) -> Option<u8> {
-        (self.0 & 1 == 1).then_some(Quarter(self.0 >> 1).place())
+        (self.0 & 1 == 1).then_some(QuarterHour(self.0 >> 1).place())
     }
 }
 

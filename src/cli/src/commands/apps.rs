@@ -7,7 +7,7 @@ use crate::output::table::{Column, NEEDED};
 use crate::output::times::Clock;
 use crate::output::{Format, Output, Table, as_text, json, table};
 use crate::process::tell;
-use crate::queries::client::{App, Asker, Asking};
+use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
 use hourmark_model::zone::Zone;
 use std::collections::BTreeMap;
@@ -34,12 +34,12 @@ pub struct Arguments {
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
-    asking: Asking,
+    asking: QueryFlags,
 }
 
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
-    let (asker, selection) = (Asker::new(&arguments.asking)?, &arguments.selection);
+    let (asker, selection) = (QueryClient::new(&arguments.asking)?, &arguments.selection);
     let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
     let (mut apps, mut cursor) = (Vec::new(), None);
     loop {

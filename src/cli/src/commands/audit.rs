@@ -4,7 +4,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::Outcome;
 use crate::output;
 use crate::output::{Format, Output, Table, json};
-use hourmark_server::access::AuditAnswer;
+use hourmark_server::access::AuditResponse;
 use std::time::Duration;
 
 /// Show who has changed the cluster or erased, and when
@@ -33,7 +33,7 @@ pub struct Arguments {
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
     let path = format!("/v1/audit?limit={}", arguments.limit);
-    let audit: AuditAnswer = arguments.connection.client()?.ask(&path, arguments.timeout).await?;
+    let audit: AuditResponse = arguments.connection.client()?.ask(&path, arguments.timeout).await?;
     let mut table = Table::new(["time", "who", "from", "node", "what", "outcome"]);
     table.rows.extend(audit.records.iter().cloned().map(|record| {
         vec![

@@ -3,7 +3,7 @@
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::times::{Cut, Step, Times};
 use crate::process::{quoted, tell};
-use crate::queries::client::{Asker, Asking};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::hints;
 use crate::signals::Signals;
@@ -45,7 +45,7 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: Asking,
+    asking: QueryFlags,
 }
 
 impl Arguments {
@@ -65,7 +65,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     if format == "parquet" && path.is_none() && std::io::stdout().is_terminal() {
         return Err(Failure::new(Exit::Usage, "a terminal cannot show Parquet: name a FILE"));
     }
-    let (asker, clock) = (Asker::new(&arguments.asking)?, range.clock());
+    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let mut download =
         asker.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;

@@ -7,7 +7,7 @@ use crate::output;
 use crate::output::json;
 use crate::process::tell;
 use hourmark_client::Method;
-use hourmark_server::access::{JoinTokenAnswer, JoinTokenRequest, TokensRevoked};
+use hourmark_server::access::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use std::time::Duration;
 
 /// Make a token that lets a new node into a cluster whose nodes have certificates
@@ -46,7 +46,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     }
     // A token whose answer is lost does no harm: nobody knows it.
     let request = json(&JoinTokenRequest { expires: arguments.expires.clone(), uses: arguments.uses });
-    let JoinTokenAnswer { token, id, expires } =
+    let JoinTokenResponse { token, id, expires } =
         client.change_once(Method::Post, path, &request, &new_key(), arguments.timeout).await?;
     tell(format_args!(
         "join token {id} is valid until {expires}; give it to the new node in HOURMARK_JOIN_TOKEN or --join-token"

@@ -11,7 +11,7 @@ use cluster::environment::SystemEntropy;
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_model::domain::{format_bytes, parse_bytes};
-use hourmark_server::access::{KeyChange, KeyRequest, KeysAnswer};
+use hourmark_server::access::{KeyChange, KeyRequest, KeysResponse};
 use std::time::Duration;
 
 /// Create, list and remove the keys that clients show
@@ -40,7 +40,7 @@ enum Action {
 
 /// Which cluster to ask, and for how long.
 #[derive(Debug, clap::Args)]
-struct Asking {
+struct ConnectionFlags {
     #[command(flatten)]
     connection: Connection,
     /// Give up after this long
@@ -75,14 +75,14 @@ struct Create {
     #[arg(long, value_name = "SIZE", help_heading = "Quotas", value_parser = size)]
     bytes_in_flight: Option<u64>,
     #[command(flatten)]
-    asking: Asking,
+    asking: ConnectionFlags,
 }
 
 /// List the keys, without their secrets
 #[derive(Debug, clap::Args)]
 struct List {
     #[command(flatten)]
-    asking: Asking,
+    asking: ConnectionFlags,
     #[command(flatten)]
     output: Output,
 }
@@ -96,7 +96,7 @@ struct Remove {
     #[arg(long)]
     open: bool,
     #[command(flatten)]
-    asking: Asking,
+    asking: ConnectionFlags,
 }
 
 fn right(text: &str) -> Result<Right, &'static str> {
@@ -161,7 +161,7 @@ impl Create {
 
 impl List {
     async fn run(&self) -> Outcome {
-        let all: KeysAnswer = self.asking.connection.client()?.ask("/v1/keys", self.asking.timeout).await?;
+        let all: KeysResponse = self.asking.connection.client()?.ask("/v1/keys", self.asking.timeout).await?;
         let header =
             ["name", "can", "apps", "created", "expires", "events_per_second", "new_apps_per_hour", "bytes_in_flight"];
         let mut table = Table::new(header);

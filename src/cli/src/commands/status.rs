@@ -6,7 +6,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
 use crate::{cluster_view, output};
 use futures::future::join_all;
-use hourmark_api::Standing;
+use hourmark_api::NodeState;
 use hourmark_client::Client;
 use hourmark_model::domain::format_bytes;
 use serde::Serialize;
@@ -90,7 +90,7 @@ struct NodeStatus {
     http_addr: String,
     cluster_addr: String,
     alive: bool,
-    standing: Standing,
+    standing: NodeState,
     leads: usize,
     replicas: usize,
     disk_used_bytes: Option<u64>,
@@ -174,9 +174,9 @@ impl Status {
                 node.http_addr.clone(),
                 node.cluster_addr.clone(),
                 match (node.alive, node.standing) {
-                    (true, Standing::Draining) => "draining",
+                    (true, NodeState::Draining) => "draining",
                     (true, _) => "yes",
-                    (false, Standing::Away) => "replaced",
+                    (false, NodeState::Away) => "replaced",
                     (false, _) => "no",
                 }
                 .to_owned(),

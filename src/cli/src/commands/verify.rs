@@ -8,7 +8,7 @@ use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
 use crate::{cluster_view, output};
 use futures::future::join_all;
-use hourmark_api::{Digest, DigestAnswer};
+use hourmark_api::{Digest, DigestResponse};
 use hourmark_client::{Client, Error};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ pub struct Arguments {
 /// Digests and counters of all replicas, and the verdict on each partition.
 #[derive(Debug, Serialize)]
 struct Comparison {
-    verdict: Verdict,
+    verdict: Finding,
     replicas: Vec<Replica>,
     /// Names of nodes that did not answer.
     not_compared: Vec<String>,
@@ -59,7 +59,7 @@ struct Replica {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Verdict {
+enum Finding {
     /// All replicas are at the same offset with the same digest, and every event is accounted for.
     Identical,
     /// On some replica, counted, duplicate, quarantined and pending events do not add up to the events of the log.
@@ -78,7 +78,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         let view = cluster_view::ask(&client, time_left(give_up)).await?;
         let (replicas, not_compared) = ask_all(&client, &view, give_up).await?;
         let comparison = Comparison { not_compared, ..compare(replicas) };
-        if comparison.verdict == Verdict::Moving && Instant::now() + POLL_INTERVAL < give_up {
+        if comparison.verdict == Finding::Moving && Instant::now() + POLL_INTERVAL < give_up {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
@@ -130,7 +130,7 @@ async fn ask_node(
     view: &ClusterView,
     node: &NodeView,
     give_up: Instant,
-) -> Result<DigestAnswer, Error> {
+) -> Result<DigestResponse, Error> {
     let client = client.of_node(&node.http_addr, &view.security)?;
     let timeout = if node.alive { (time_left(give_up) / 2).max(POLL_INTERVAL) } else { POLL_INTERVAL };
     client.ask("/v1/digest", timeout).await
@@ -158,13 +158,13 @@ fn compare(mut replicas: Vec<Replica>) -> Comparison {
         at.entry(digest.partition).or_default().entry(digest.consumed_offset).or_default().insert(&digest.digest);
     }
     let verdict = if !replicas.iter().all(|replica| is_balanced(&replica.digest)) {
-        Verdict::Unbalanced
+        Finding::Unbalanced
     } else if at.values().flat_map(BTreeMap::values).any(|digests| digests.len() > 1) {
-        Verdict::Different
+        Finding::Different
     } else if at.values().any(|offsets| offsets.len() > 1) {
-        Verdict::Moving
+        Finding::Moving
     } else {
-        Verdict::Identical
+        Finding::Identical
     };
     replicas.sort_by_key(|replica| (replica.digest.partition, replica.node));
     Comparison { verdict, replicas, not_compared: Vec::new() }
@@ -213,17 +213,17 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
     let silent = comparison.not_compared.iter().map(|name| format!("{name} did not answer: not compared"));
     let silent: Vec<_> = silent.collect();
     let message = match comparison.verdict {
-        Verdict::Identical if silent.is_empty() => {
+        Finding::Identical if silent.is_empty() => {
             tell("all replicas are identical, and every event is accounted for");
             return Ok(());
         }
-        Verdict::Identical if comparison.replicas.is_empty() => "nothing was compared",
-        Verdict::Identical => "the other replicas are identical, and every event is accounted for",
-        Verdict::Unbalanced => {
+        Finding::Identical if comparison.replicas.is_empty() => "nothing was compared",
+        Finding::Identical => "the other replicas are identical, and every event is accounted for",
+        Finding::Unbalanced => {
             "a replica's log holds other events than the counted, duplicate, quarantined and pending ones"
         }
-        Verdict::Different => "replicas at the same offset have different digests",
-        Verdict::Moving => {
+        Finding::Different => "replicas at the same offset have different digests",
+        Finding::Moving => {
             "the replicas never stood at the same offset; try again when fewer events arrive, or with a longer --timeout"
         }
     };
@@ -250,28 +250,28 @@ mod tests {
         Replica { node, digest }
     }
 
-    fn verdict(replicas: &[(u64, u16, u64, &str)]) -> Verdict {
+    fn verdict(replicas: &[(u64, u16, u64, &str)]) -> Finding {
         compare(replicas.iter().copied().map(replica).collect()).verdict
     }
 
     #[test]
     fn digests_are_compared_at_equal_offsets_only() {
-        assert_eq!(verdict(&[]), Verdict::Identical);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "a"), (1, 1, 9, "b"), (2, 1, 9, "b")]), Verdict::Identical);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "b")]), Verdict::Moving);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "b")]), Verdict::Different);
-        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "c"), (3, 0, 5, "b")]), Verdict::Different);
+        assert_eq!(verdict(&[]), Finding::Identical);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "a"), (1, 1, 9, "b"), (2, 1, 9, "b")]), Finding::Identical);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "b")]), Finding::Moving);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 5, "b")]), Finding::Different);
+        assert_eq!(verdict(&[(1, 0, 5, "a"), (2, 0, 6, "c"), (3, 0, 5, "b")]), Finding::Different);
     }
 
     #[test]
     fn an_event_that_is_nowhere_or_twice_is_seen() {
-        for (counted, expected) in [(5, Verdict::Unbalanced), (6, Verdict::Identical), (7, Verdict::Unbalanced)] {
+        for (counted, expected) in [(5, Finding::Unbalanced), (6, Finding::Identical), (7, Finding::Unbalanced)] {
             let mut replica = replica((1, 0, 5, "a"));
             replica.digest.counted = counted;
             assert_eq!(compare(vec![replica]).verdict, expected);
         }
         let mut replica = replica((1, 0, 5, "a"));
         replica.digest.pending = 0;
-        assert_eq!(compare(vec![replica]).verdict, Verdict::Unbalanced, "what is not counted yet is not forgotten");
+        assert_eq!(compare(vec![replica]).verdict, Finding::Unbalanced, "what is not counted yet is not forgotten");
     }
 }

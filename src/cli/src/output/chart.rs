@@ -1,7 +1,7 @@
 //! Bars and curves of block characters. All of them begin at zero, so that twice as long is twice as much. Pure.
 
 use super::statistics::decimals;
-use super::table::Tone;
+use super::table::Color;
 use crate::output::screen::Screen;
 
 const WIDER: [char; 9] = [' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉', '█'];
@@ -61,7 +61,7 @@ pub fn curve(title: &str, points: &[(i64, f64)], ends: [&str; 2], screen: &Scree
         };
         let (label, axis) = if line == HEIGHT - 1 { (top_label.as_str(), '┤') } else { ("", '│') };
         let blocks: String = values.iter().map(block).collect();
-        text += &format!("{label:>margin$} {axis}{}\n", Tone::Chart.paint(blocks.trim_end(), screen));
+        text += &format!("{label:>margin$} {axis}{}\n", Color::Chart.paint(blocks.trim_end(), screen));
     }
     let (width, [from, to]) = (values.len() * width_each, ends);
     let names = format!("{from}  {to:>0$}", width.saturating_sub(from.len() + 2));

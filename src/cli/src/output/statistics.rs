@@ -1,12 +1,12 @@
 //! The figures of rollups as columns for people: rounded, and ranked by how much they would be missed. Pure.
 
-use super::table::{Cell, Column, NEEDED, Tone};
+use super::table::{Cell, Color, Column, NEEDED};
 use crate::queries::row::Row;
 use serde_json::value::RawValue;
 
 /// One number of a rollup.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Figure {
+pub enum Statistic {
     Count,
     Late,
     Sum,
@@ -20,40 +20,42 @@ pub enum Figure {
     Apdex,
 }
 
-impl Figure {
+impl Statistic {
     /// The one that `--by` names.
-    pub fn named(name: &str) -> Option<Figure> {
+    pub fn named(name: &str) -> Option<Statistic> {
         Some(match name {
-            "count" => Figure::Count,
-            "sum" => Figure::Sum,
-            "average" => Figure::Average,
-            "min" => Figure::Min,
-            "median" => Figure::Median,
-            "max" => Figure::Max,
-            "below" => Figure::Below,
-            "apdex" => Figure::Apdex,
+            "count" => Statistic::Count,
+            "sum" => Statistic::Sum,
+            "average" => Statistic::Average,
+            "min" => Statistic::Min,
+            "median" => Statistic::Median,
+            "max" => Statistic::Max,
+            "below" => Statistic::Below,
+            "apdex" => Statistic::Apdex,
             // Moves the point in the text: 99.9 / 100 is not the double that 0.999 is.
-            _ => Figure::quantile(format!("{}e-2", name.strip_prefix('p')?).parse().ok()?),
+            _ => Statistic::quantile(format!("{}e-2", name.strip_prefix('p')?).parse().ok()?),
         })
     }
 
     /// The one for a quantile.
-    pub fn quantile(q: f64) -> Figure {
-        if q == 0.5 { Figure::Median } else { Figure::Quantile(q) }
+    pub fn quantile(q: f64) -> Statistic {
+        if q == 0.5 { Statistic::Median } else { Statistic::Quantile(q) }
     }
 
     /// Those that rows like these have, in the order of their columns.
-    pub fn all(rows: &[&Row]) -> Vec<Figure> {
+    pub fn all(rows: &[&Row]) -> Vec<Statistic> {
         let Some(first) = rows.first() else { return Vec::new() };
-        let mut all = vec![Figure::Count];
-        all.extend(rows.iter().any(|row| row.late > 0).then_some(Figure::Late));
-        all.extend([Figure::Average, Figure::Min]);
+        let mut all = vec![Statistic::Count];
+        all.extend(rows.iter().any(|row| row.late > 0).then_some(Statistic::Late));
+        all.extend([Statistic::Average, Statistic::Min]);
         let mut quantiles: Vec<f64> = first.quantiles.iter().map(|quantile| quantile.q).chain([0.5]).collect();
         quantiles.sort_by(f64::total_cmp);
         quantiles.dedup();
-        all.extend(quantiles.into_iter().map(Figure::quantile).chain([Figure::Max]));
+        all.extend(quantiles.into_iter().map(Statistic::quantile).chain([Statistic::Max]));
         all.extend(
-            [Figure::Below, Figure::Budget, Figure::Apdex].into_iter().filter(|share| share.of(first).is_some()),
+            [Statistic::Below, Statistic::Budget, Statistic::Apdex]
+                .into_iter()
+                .filter(|share| share.of(first).is_some()),
         );
         all
     }
@@ -61,9 +63,9 @@ impl Figure {
     /// Its name above the column of rows like this one.
     pub fn title(self, row: &Row) -> String {
         match self {
-            Figure::Quantile(q) => format!("p{}", format!("{q}e2").parse().unwrap_or(q)),
-            Figure::Below => format!("<{}ms", row.below.as_ref().map_or(0.0, |below| below.limit_ms)),
-            Figure::Budget => "budget spent".to_owned(),
+            Statistic::Quantile(q) => format!("p{}", format!("{q}e2").parse().unwrap_or(q)),
+            Statistic::Below => format!("<{}ms", row.below.as_ref().map_or(0.0, |below| below.limit_ms)),
+            Statistic::Budget => "budget spent".to_owned(),
             other => format!("{other:?}").to_lowercase(),
         }
     }
@@ -72,23 +74,23 @@ impl Figure {
     pub fn of(self, row: &Row) -> Option<f64> {
         let ms = |raw: &RawValue| raw.get().parse().ok();
         match self {
-            Figure::Count => Some(row.count as f64),
-            Figure::Late => Some(row.late as f64),
-            Figure::Sum => ms(&row.sum_ms),
-            Figure::Average => ms(&row.average_ms),
-            Figure::Min => ms(&row.min_ms),
-            Figure::Median => ms(&row.median_ms),
-            Figure::Quantile(q) => ms(&row.quantiles.iter().find(|quantile| quantile.q == q)?.value_ms),
-            Figure::Max => ms(&row.max_ms),
-            Figure::Below => Some(row.below.as_ref()?.share),
-            Figure::Budget => Some(row.slo.as_ref()?.spent),
-            Figure::Apdex => Some(row.apdex.as_ref()?.value),
+            Statistic::Count => Some(row.count as f64),
+            Statistic::Late => Some(row.late as f64),
+            Statistic::Sum => ms(&row.sum_ms),
+            Statistic::Average => ms(&row.average_ms),
+            Statistic::Min => ms(&row.min_ms),
+            Statistic::Median => ms(&row.median_ms),
+            Statistic::Quantile(q) => ms(&row.quantiles.iter().find(|quantile| quantile.q == q)?.value_ms),
+            Statistic::Max => ms(&row.max_ms),
+            Statistic::Below => Some(row.below.as_ref()?.share),
+            Statistic::Budget => Some(row.slo.as_ref()?.spent),
+            Statistic::Apdex => Some(row.apdex.as_ref()?.value),
         }
     }
 
     /// Whether it is a response time.
     pub fn is_time(self) -> bool {
-        !matches!(self, Figure::Count | Figure::Late | Figure::Below | Figure::Budget | Figure::Apdex)
+        !matches!(self, Statistic::Count | Statistic::Late | Statistic::Below | Statistic::Budget | Statistic::Apdex)
     }
 
     /// A value of it. Shares are rounded against the app, so that 100% means all.
@@ -96,10 +98,10 @@ impl Figure {
         // A double may lie just beside the decimal that it stands for.
         let down = |scale: f64| (value * scale + 1e-9).floor();
         match self {
-            Figure::Count | Figure::Late => format!("{value}"),
-            Figure::Below => format!("{:.2}%", down(1e4) / 100.0),
-            Figure::Budget => format!("{}%", (value * 100.0 - 1e-9).ceil().abs()),
-            Figure::Apdex => format!("{:.2}", down(100.0) / 100.0),
+            Statistic::Count | Statistic::Late => format!("{value}"),
+            Statistic::Below => format!("{:.2}%", down(1e4) / 100.0),
+            Statistic::Budget => format!("{}%", (value * 100.0 - 1e-9).ceil().abs()),
+            Statistic::Apdex => format!("{:.2}", down(100.0) / 100.0),
             _ => format!("{value:.decimals$}"),
         }
     }
@@ -107,9 +109,9 @@ impl Figure {
     /// Its cell in a row; an empty one without a row.
     pub fn cell(self, row: Option<&Row>, decimals: usize) -> Cell {
         let text = row.and_then(|row| self.of(row)).map(|value| self.text(value, decimals)).unwrap_or_default();
-        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Figure::Budget).map(|slo| slo.state.as_str()) {
-            Some("met") => Cell { text, tone: Tone::Good },
-            Some("missed") => Cell { text, tone: Tone::Bad },
+        match row.and_then(|row| row.slo.as_ref()).filter(|_| self == Statistic::Budget).map(|slo| slo.state.as_str()) {
+            Some("met") => Cell { text, tone: Color::Good },
+            Some("missed") => Cell { text, tone: Color::Bad },
             Some(_) => format!("about {text}").into(),
             None => text.into(),
         }
@@ -119,13 +121,13 @@ impl Figure {
     pub fn column(self, rows: &[&Row], is_asked: bool) -> Column {
         let decimals = decimals(rows.iter().filter_map(|row| self.of(row)));
         let rank = match self {
-            Figure::Count | Figure::Sum | Figure::Below | Figure::Budget | Figure::Apdex => NEEDED,
-            Figure::Quantile(_) | Figure::Median if is_asked => NEEDED,
-            Figure::Median | Figure::Quantile(0.99) => 1,
-            Figure::Quantile(0.95) | Figure::Average => 2,
-            Figure::Max => 5,
-            Figure::Late | Figure::Quantile(_) => 6,
-            Figure::Min => 7,
+            Statistic::Count | Statistic::Sum | Statistic::Below | Statistic::Budget | Statistic::Apdex => NEEDED,
+            Statistic::Quantile(_) | Statistic::Median if is_asked => NEEDED,
+            Statistic::Median | Statistic::Quantile(0.99) => 1,
+            Statistic::Quantile(0.95) | Statistic::Average => 2,
+            Statistic::Max => 5,
+            Statistic::Late | Statistic::Quantile(_) => 6,
+            Statistic::Min => 7,
         };
         let title = rows.first().map(|row| self.title(row)).unwrap_or_default();
         Column::right(title, rank, rows.iter().map(|row| self.cell(Some(row), decimals)))
@@ -136,12 +138,12 @@ impl Figure {
         let Some(change) = &row.change else { return "new".to_owned().into() };
         let (Some(now), Some(before)) = (self.of(row), self.of(&change.before)) else { return String::new().into() };
         let estimated = match self {
-            Figure::Median => Some(&change.median),
-            Figure::Quantile(q) => {
+            Statistic::Median => Some(&change.median),
+            Statistic::Quantile(q) => {
                 row.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
             }
-            Figure::Below | Figure::Budget => change.below.as_ref(),
-            Figure::Apdex => change.apdex.as_ref(),
+            Statistic::Below | Statistic::Budget => change.below.as_ref(),
+            Statistic::Apdex => change.apdex.as_ref(),
             _ => None,
         };
         if now == before || estimated.is_some_and(|change| change.direction == "within_bounds") {
@@ -153,9 +155,9 @@ impl Figure {
             percent => format!("{percent:+.0}%"),
         };
         let tone = match self {
-            Figure::Count | Figure::Late | Figure::Sum => Tone::Plain,
-            _ if (now > before) == matches!(self, Figure::Below | Figure::Apdex) => Tone::Good,
-            _ => Tone::Bad,
+            Statistic::Count | Statistic::Late | Statistic::Sum => Color::Plain,
+            _ if (now > before) == matches!(self, Statistic::Below | Statistic::Apdex) => Color::Good,
+            _ => Color::Bad,
         };
         Cell { text, tone }
     }
@@ -181,16 +183,19 @@ mod tests {
 
     #[test]
     fn rounding_never_makes_a_share_look_better() {
-        assert_eq!([0.999_999, 0.29, 1.0].map(|share| Figure::Below.text(share, 0)), ["99.99%", "29.00%", "100.00%"]);
-        assert_eq!([0.0, 0.07, 1.0001].map(|spent| Figure::Budget.text(spent, 0)), ["0%", "7%", "101%"]);
-        assert_eq!(Figure::Apdex.text(0.999, 0), "0.99");
+        assert_eq!(
+            [0.999_999, 0.29, 1.0].map(|share| Statistic::Below.text(share, 0)),
+            ["99.99%", "29.00%", "100.00%"]
+        );
+        assert_eq!([0.0, 0.07, 1.0001].map(|spent| Statistic::Budget.text(spent, 0)), ["0%", "7%", "101%"]);
+        assert_eq!(Statistic::Apdex.text(0.999, 0), "0.99");
     }
 
     #[test]
     fn percentiles_are_the_quantiles_that_nodes_answer() {
         assert_eq!(
-            ["p99.9", "p50", "name"].map(Figure::named),
-            [Some(Figure::Quantile(0.999)), Some(Figure::Median), None]
+            ["p99.9", "p50", "name"].map(Statistic::named),
+            [Some(Statistic::Quantile(0.999)), Some(Statistic::Median), None]
         );
     }
 }

@@ -10,7 +10,7 @@ const GAP: usize = 2;
 
 /// The colour of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tone {
+pub enum Color {
     Plain,
     Title,
     Good,
@@ -22,7 +22,7 @@ pub enum Tone {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cell {
     pub text: String,
-    pub tone: Tone,
+    pub tone: Color,
 }
 
 /// A title, and a cell for each row.
@@ -35,20 +35,20 @@ pub struct Column {
 
 impl From<String> for Cell {
     fn from(text: String) -> Cell {
-        Cell { text, tone: Tone::Plain }
+        Cell { text, tone: Color::Plain }
     }
 }
 
-impl Tone {
+impl Color {
     /// A text in this colour, if the screen has colours.
     pub fn paint(self, text: &str, screen: &Screen) -> String {
         let code = match self {
             _ if !screen.has_colours || text.is_empty() => return text.to_owned(),
-            Tone::Plain => return text.to_owned(),
-            Tone::Title => 1,
-            Tone::Bad => 31,
-            Tone::Good => 32,
-            Tone::Chart => 36,
+            Color::Plain => return text.to_owned(),
+            Color::Title => 1,
+            Color::Bad => 31,
+            Color::Good => 32,
+            Color::Chart => 36,
         };
         format!("\x1b[{code}m{text}\x1b[0m")
     }
@@ -57,7 +57,7 @@ impl Tone {
 impl Column {
     /// One of numbers.
     pub fn right(title: impl Into<String>, rank: u8, cells: impl Iterator<Item = impl Into<Cell>>) -> Column {
-        let title = Cell { text: title.into(), tone: Tone::Title };
+        let title = Cell { text: title.into(), tone: Color::Title };
         Column { cells: std::iter::once(title).chain(cells.map(Into::into)).collect(), is_left: false, rank }
     }
 
@@ -68,7 +68,7 @@ impl Column {
 
     /// One of bars or curves.
     pub fn charts(title: impl Into<String>, rank: u8, charts: impl Iterator<Item = String>) -> Column {
-        Column::left(title, rank, charts.map(|text| Cell { text, tone: Tone::Chart }))
+        Column::left(title, rank, charts.map(|text| Cell { text, tone: Color::Chart }))
     }
 
     fn width(&self) -> usize {

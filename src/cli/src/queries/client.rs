@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Whom to ask, and how.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Cluster")]
-pub struct Asking {
+pub struct QueryFlags {
     #[command(flatten)]
     pub connection: Connection,
     /// linearizable: contains all acked events; local: what the asked node has, at once, even without a majority
@@ -32,9 +32,9 @@ enum Consistency {
 }
 
 /// A client that asks as the flags say.
-pub struct Asker<'a> {
+pub struct QueryClient<'a> {
     client: Client,
-    asking: &'a Asking,
+    asking: &'a QueryFlags,
 }
 
 /// A page of `/v1/apps`.
@@ -52,10 +52,10 @@ pub struct App {
     pub last_hour: String,
 }
 
-impl<'a> Asker<'a> {
+impl<'a> QueryClient<'a> {
     /// Reads the files that the flags name.
-    pub fn new(asking: &'a Asking) -> Result<Asker<'a>, Failure> {
-        Ok(Asker { client: asking.connection.client()?, asking })
+    pub fn new(asking: &'a QueryFlags) -> Result<QueryClient<'a>, Failure> {
+        Ok(QueryClient { client: asking.connection.client()?, asking })
     }
 
     /// Asks `/v1/{what}`.

@@ -1,6 +1,6 @@
 //! What to type next when a question finds nothing. The work is bounded, and a hint that cannot be had is left out.
 
-use super::client::{App, Asker};
+use super::client::{App, QueryClient};
 use super::flags::{Compare, Parameters, Selection, as_flags};
 use crate::output::times::Clock;
 use crate::process::quoted;
@@ -19,7 +19,7 @@ const PAGES_MAX: usize = 5;
 const NEIGHBOURS_MAX: usize = 3;
 
 /// Lines for an app that has no events in a range: when it has some, or which apps have names like it. Each begins with its line break.
-pub async fn for_app(asker: &Asker<'_>, name: &str, clock: &Clock) -> String {
+pub async fn for_app(asker: &QueryClient<'_>, name: &str, clock: &Clock) -> String {
     let hint = async {
         if let Some(App { first_hour, last_hour, .. }) = asker.app(name).await.ok()? {
             let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
@@ -38,7 +38,7 @@ pub async fn for_app(asker: &Asker<'_>, name: &str, clock: &Clock) -> String {
 /// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it
 /// compares weeks. Each begins with its line break.
 pub async fn for_range(
-    asker: &Asker<'_>,
+    asker: &QueryClient<'_>,
     selection: &Selection,
     clock: &Clock,
     compare: Option<Compare>,
@@ -62,7 +62,7 @@ pub async fn for_range(
 }
 
 /// The last hour of the selected apps, and whether all of them were looked at.
-async fn newest(asker: &Asker<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
+async fn newest(asker: &QueryClient<'_>, selection: &Selection) -> Option<(Option<String>, bool)> {
     let (mut newest, mut cursor) = (None, None);
     for _ in 0..PAGES_MAX {
         let page = asker.apps(selection.prefix.as_deref(), cursor).await.ok()?;
@@ -88,7 +88,7 @@ struct Name {
 
 /// All apps if they are one page. Else also pages of those that begin as the name does, for a slip after that, and of those with events
 /// in the last day that end as it does, for a slip before.
-async fn candidates(asker: &Asker<'_>, name: &str) -> BTreeSet<String> {
+async fn candidates(asker: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
     let Ok(first) = asker.ask::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
     let (letters, mut questions) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
     if first.next.is_some() {

@@ -3,7 +3,7 @@
 use crate::admission::{Admission, CHECK_INTERVAL, Permit};
 use crate::append::AppendError;
 use bytes::Bytes;
-use hourmark_model::domain::{Verdict, Verdicts};
+use hourmark_model::domain::{DedupResult, DedupResults};
 use hourmark_model::format::{ENTRY_BYTES_TARGET, Entry, EventsEntry, PARTS_MAX, Part};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const _: () = assert!(AT_ONCE_MAX < IN_FLIGHT_MAX && IN_FLIGHT_MAX as u64 <= SEQ
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outcome {
     /// Whether its events count.
-    pub verdict: Verdict,
+    pub verdict: DedupResult,
     /// The offset that an answer must have reached to include them.
     pub offset: u64,
 }
@@ -163,7 +163,7 @@ impl Queue {
     }
 
     /// Sends the requests that wait for an entry their outcomes.
-    pub fn answered(&mut self, sequence: u64, verdicts: &Result<Verdicts, AppendError>) {
+    pub fn answered(&mut self, sequence: u64, verdicts: &Result<DedupResults, AppendError>) {
         let waiters = self.in_flight.remove(&sequence).expect("an entry is answered once");
         for (part, waiter) in waiters.into_iter().enumerate() {
             waiter.tell(verdicts.as_ref().map(|verdicts| outcome(verdicts, part)).map_err(Clone::clone));
@@ -205,11 +205,11 @@ impl Queue {
     }
 }
 
-fn outcome(verdicts: &Verdicts, part: usize) -> Outcome {
+fn outcome(verdicts: &DedupResults, part: usize) -> Outcome {
     let verdict = verdicts.parts[part];
     let offset = match verdict {
-        Verdict::Duplicate { offset, .. } => offset,
-        Verdict::Accepted | Verdict::Reused | Verdict::Expired | Verdict::TableFull => verdicts.offset,
+        DedupResult::Duplicate { offset, .. } => offset,
+        DedupResult::Accepted | DedupResult::Reused | DedupResult::Expired | DedupResult::TableFull => verdicts.offset,
     };
     Outcome { verdict, offset }
 }

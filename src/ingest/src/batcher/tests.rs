@@ -5,7 +5,7 @@ use super::*;
 use crate::testing::{ATTEMPT_MAX, FakeLog, Fault, NOON_MS, environment, permit};
 use bytes::Bytes;
 use hourmark_metrics::{Level, Metrics};
-use hourmark_model::domain::{EventTime, Identity, ProducerId, ResponseTime, Sequence, TimeLimits, Verdict};
+use hourmark_model::domain::{DedupResult, EventTime, Identity, ProducerId, ResponseTime, Sequence, TimeLimits};
 use hourmark_model::format::{BatchBuilder, ENTRY_BYTES_TARGET, Entry};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -68,13 +68,13 @@ fn identified(sequence: u64, body_hash: u64) -> Part {
     }
 }
 
-const FIRST: Result<Outcome, AppendError> = Ok(Outcome { verdict: Verdict::Accepted, offset: 10 });
+const FIRST: Result<Outcome, AppendError> = Ok(Outcome { verdict: DedupResult::Accepted, offset: 10 });
 
 #[tokio::test(start_paused = true)]
 async fn parts_beyond_those_that_may_wait_get_their_turn() {
     let fixture = Fixture::new(&[]);
     let outcomes = fixture.send_all((0..3 * PARTS_WAITING_MAX as u64).map(part).collect()).await;
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Outcome { verdict: Verdict::Accepted, .. }))));
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Outcome { verdict: DedupResult::Accepted, .. }))));
     assert_eq!(fixture.entries().iter().sum::<usize>(), 3 * PARTS_WAITING_MAX);
 }
 
@@ -138,7 +138,7 @@ async fn an_entry_with_its_bytes_does_not_wait() {
 async fn an_answer_that_does_not_fit_the_entry_is_no_ack() {
     let fixture = Fixture::new(&[Fault::Garbled]);
     assert!(matches!(fixture.send(part(1), 10).await, Err(AppendError::Unavailable(_))));
-    assert_eq!(fixture.send(part(2), 10).await.unwrap().verdict, Verdict::Accepted);
+    assert_eq!(fixture.send(part(2), 10).await.unwrap().verdict, DedupResult::Accepted);
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,10 +177,10 @@ async fn each_part_gets_its_own_verdict() {
     assert_eq!(fixture.send(identified(5, 1), 10).await, FIRST);
     let outcomes = fixture.send_all(vec![identified(5, 1), identified(5, 2), identified(2, 1), identified(6, 1)]).await;
     let verdicts = [
-        Verdict::Duplicate { offset: 10, limits: TimeLimits::NONE },
-        Verdict::Reused,
-        Verdict::Expired,
-        Verdict::Accepted,
+        DedupResult::Duplicate { offset: 10, limits: TimeLimits::NONE },
+        DedupResult::Reused,
+        DedupResult::Expired,
+        DedupResult::Accepted,
     ];
     let offsets = [10, 11, 11, 11];
     let expected = verdicts.into_iter().zip(offsets).map(|(verdict, offset)| Ok(Outcome { verdict, offset }));

@@ -6,13 +6,13 @@ use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
 use crate::body::{Body, DecompressError};
 use crate::request::BatchTooLarge;
-use crate::{allowed, body};
+use crate::{authorization, body};
 use bytes::Bytes;
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch};
 use hourmark_readers::syntax::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Encoded, Encoding, Format, HELD_BYTES_MAX, Layout, Mapping, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX, Rejections,
-    Voice, compression_of, has_own_names, recognise, recognise_lines,
+    Encoded, Encoding, Format, HELD_BYTES_MAX, Layout, Mapping, OptionStyle, PARQUET_MAGIC, Plan,
+    REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise, recognise_lines,
 };
 use memchr::memmem::Finder;
 use std::collections::BTreeMap;
@@ -173,7 +173,7 @@ impl Intake {
         if sent.is_strict && rejections.count > 0 && !batch.is_empty() {
             Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
         }
-        allowed::unname_others(&mut rejections, permit.allowance());
+        authorization::unname_others(&mut rejections, permit.allowance());
         // `accept` counts the bytes of the batch.
         self.shared.metrics.bytes.inc_by(sent.bytes.len().saturating_sub(batch.len()) as u64);
         let (read_as, is_strict) = (plan.describe(), sent.is_strict);
@@ -254,7 +254,7 @@ impl Sent {
     }
 
     fn plan(&self) -> Result<Plan, Error> {
-        let unmapped = Mapping { voice: Voice::Parameters, ..Mapping::default() };
+        let unmapped = Mapping { voice: OptionStyle::Parameters, ..Mapping::default() };
         let (mapping, text) = (self.mapping.as_deref().unwrap_or(&unmapped), self.bytes.trim_ascii());
         let planned = match self.declared {
             Declared::Format(Format::Batch) => {
@@ -288,7 +288,7 @@ impl Sent {
         if plan.has_event || self.declared != Declared::Format(Format::Lines) {
             return None;
         }
-        match recognise(&self.bytes, true, &Mapping { voice: Voice::Parameters, ..Mapping::default() }) {
+        match recognise(&self.bytes, true, &Mapping { voice: OptionStyle::Parameters, ..Mapping::default() }) {
             Ok(other) => other.describe().filter(|_| other.has_event).map(|what| {
                 format!(
                     "the body is judged line by line, as its Content-Type says. Without one it would be read as {what}"

@@ -50,7 +50,7 @@ pub struct Identity {
 
 /// What became of one part of an entry. It depends only on the log's order, so all replicas agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum DedupResult {
     /// Its events count.
     Accepted,
     /// A retry: the same request was accepted before and counts there.
@@ -70,11 +70,11 @@ pub enum Verdict {
 
 /// What became of an entry of events. The answer to its append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verdicts {
+pub struct DedupResults {
     /// The offset of this entry or, if this is a retry of an earlier entry, of that one. Reads from there on include the events.
     pub offset: u64,
     /// One verdict for each part, in order.
-    pub parts: Vec<Verdict>,
+    pub parts: Vec<DedupResult>,
 }
 
 /// Which parts of an entry count.
@@ -89,9 +89,9 @@ pub enum Acceptance {
 }
 
 impl Acceptance {
-    /// Those parts count whose verdict is [`Verdict::Accepted`].
-    pub fn of(verdicts: &[Verdict]) -> Acceptance {
-        let is_accepted = |verdict: &Verdict| *verdict == Verdict::Accepted;
+    /// Those parts count whose verdict is [`DedupResult::Accepted`].
+    pub fn of(verdicts: &[DedupResult]) -> Acceptance {
+        let is_accepted = |verdict: &DedupResult| *verdict == DedupResult::Accepted;
         if verdicts.iter().all(is_accepted) {
             Acceptance::All
         } else if !verdicts.iter().any(is_accepted) {
@@ -155,13 +155,16 @@ mod tests {
     fn bytes_of_verdicts_never_change() {
         // Nodes of different versions send it to each other.
         let parts = vec![
-            Verdict::Accepted,
-            Verdict::Duplicate { offset: 300, limits: TimeLimits { earliest: EventTime(0), latest: EventTime(129) } },
-            Verdict::Reused,
-            Verdict::Expired,
-            Verdict::TableFull,
+            DedupResult::Accepted,
+            DedupResult::Duplicate {
+                offset: 300,
+                limits: TimeLimits { earliest: EventTime(0), latest: EventTime(129) },
+            },
+            DedupResult::Reused,
+            DedupResult::Expired,
+            DedupResult::TableFull,
         ];
-        let verdicts = Verdicts { offset: 300, parts };
+        let verdicts = DedupResults { offset: 300, parts };
         let bytes = postcard::to_allocvec(&verdicts).unwrap();
         assert_eq!(bytes, [0xac, 2, 5, 0, 1, 0xac, 2, 0, 0x81, 1, 2, 3, 4]);
         assert_eq!(postcard::from_bytes(&bytes), Ok(verdicts));

@@ -81,7 +81,7 @@ pub struct Consumed {
 
 /// What became of a checkpoint. The answer to its append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CheckpointAnswer {
+pub enum CheckpointResult {
     /// Its deltas are in the stored rollups.
     Applied,
     /// It does not build on `consumed`, or reaches no further: nothing changed. Also the answer of a replica whose state already
@@ -89,14 +89,14 @@ pub enum CheckpointAnswer {
     Skipped,
 }
 
-impl CheckpointAnswer {
+impl CheckpointResult {
     /// Writes it.
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).expect("memory is there").into()
     }
 
     /// Reads it.
-    pub fn decode(bytes: &[u8]) -> Result<CheckpointAnswer, postcard::Error> {
+    pub fn decode(bytes: &[u8]) -> Result<CheckpointResult, postcard::Error> {
         postcard::from_bytes(bytes)
     }
 }

@@ -19,7 +19,7 @@ mod token;
 
 pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
 pub use block::{Block, Encoded, Unpacked};
-pub use checkpoint::{Checkpoint, CheckpointAnswer, CheckpointReader, Consumed, DELTA_RATIO, Quarantined, Tally};
+pub use checkpoint::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, DELTA_RATIO, Quarantined, Tally};
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};

@@ -3,7 +3,7 @@
 //! As in [`super::reads`], types that are serialized are parts of messages, so their fields keep their order and types.
 
 use super::StoredAt;
-use crate::domain::{AppId, Hour, Quarter, Rollup, SketchConfig};
+use crate::domain::{AppId, Hour, QuarterHour, Rollup, SketchConfig};
 use serde::{Deserialize, Serialize};
 use std::ops::{Bound, Range};
 
@@ -20,7 +20,7 @@ pub struct AppFilter {
 
 /// Periods of time, none of them empty, each beginning and ending later than the one before. They may overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Periods(pub Vec<Range<Quarter>>);
+pub struct Periods(pub Vec<Range<QuarterHour>>);
 
 /// Selects one page of a scan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,7 +112,7 @@ impl Periods {
 
     /// The place of the first period that ends after the start of `hour`.
     fn first_after(&self, hour: Hour) -> usize {
-        self.0.partition_point(|period| period.end <= Quarter::of(hour))
+        self.0.partition_point(|period| period.end <= QuarterHour::of(hour))
     }
 }
 
@@ -145,7 +145,7 @@ pub fn add_to(rollups: &mut Vec<(usize, Rollup)>, place: usize, rollup: &Rollup,
 impl Scanned {
     /// Adds an hour to the periods that have some of it. The app must be the last one so far, or come after it.
     pub fn add(&mut self, app: &AppId, hour: Hour, rollup: &Rollup, periods: &Periods, sketch: &SketchConfig) {
-        let (start, end) = (Quarter::of(hour), Quarter::of(Hour(hour.0.saturating_add(1))));
+        let (start, end) = (QuarterHour::of(hour), QuarterHour::of(Hour(hour.0.saturating_add(1))));
         let later = periods.0.iter().enumerate().skip(periods.first_after(hour));
         for (place, period) in later.take_while(|(_, period)| period.start < end) {
             let (first, last) = (period.start.max(start).0 - start.0, period.end.clamp(start, end).0 - start.0);

@@ -7,7 +7,7 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_ingest::{Append, AppendError};
-use hourmark_model::domain::{Verdict, Verdicts};
+use hourmark_model::domain::{DedupResult, DedupResults};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,7 +56,7 @@ fn accepted(entry: &Bytes) -> Bytes {
         Ok(Entry::Events(events)) => events.parts.len(),
         _ => 0,
     };
-    encode(&Verdicts { offset: 0, parts: vec![Verdict::Accepted; parts] })
+    encode(&DedupResults { offset: 0, parts: vec![DedupResult::Accepted; parts] })
 }
 
 /// Appends again under another identity when the first attempt has no answer, as a careless proxy would.
@@ -110,17 +110,17 @@ impl Append for ForgetfulReceipt {
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
         let answer = self.0.append(partition, entry, deadline).await?;
-        let Ok(mut verdicts) = postcard::from_bytes::<Verdicts>(&answer) else { return Ok(answer) };
+        let Ok(mut verdicts) = postcard::from_bytes::<DedupResults>(&answer) else { return Ok(answer) };
         for verdict in &mut verdicts.parts {
-            if matches!(verdict, Verdict::Duplicate { .. }) {
-                *verdict = Verdict::Accepted;
+            if matches!(verdict, DedupResult::Duplicate { .. }) {
+                *verdict = DedupResult::Accepted;
             }
         }
         Ok(encode(&verdicts))
     }
 }
 
-fn encode(verdicts: &Verdicts) -> Bytes {
+fn encode(verdicts: &DedupResults) -> Bytes {
     postcard::to_allocvec(verdicts).expect("memory is there").into()
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster::PartitionId;
 use cluster::environment::lock;
 use cluster::planted::has;
-use hourmark_query::{AskError, Partitions};
+use hourmark_query::{CallError, Partitions};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl Partitions for AnswersAgain {
         self.partitions.of_slot(slot)
     }
 
-    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError> {
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         let question = (partition, request.slice(QUESTION_AT..));
         let last = lock(&self.last).get(&question).cloned();
         if let Some((at, answer)) = last

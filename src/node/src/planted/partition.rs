@@ -6,7 +6,7 @@ use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
 use hourmark_model::domain::{Acceptance, AppId, Hour};
-use hourmark_model::format::{Checkpoint, CheckpointAnswer, Consumed, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -33,7 +33,7 @@ impl Partition for Wrong {
         if is_stuck { Err(io::Error::other("the log cannot be read")) } else { Ok(entries) }
     }
 
-    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointAnswer, ProposeError> {
+    async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointResult, ProposeError> {
         self.0.propose(term, entry, deadline).await
     }
 

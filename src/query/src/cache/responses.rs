@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// An answer in JSON with its `ETag`. `as_of` is not in it yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SerializedAnswer {
+pub struct SerializedResponse {
     /// A JSON object with at least one field.
     body: Bytes,
     /// The `ETag`, quotes included: a hash of `body`.
@@ -24,18 +24,18 @@ pub struct SerializedAnswer {
     weak_tag: Bytes,
 }
 
-impl SerializedAnswer {
+impl SerializedResponse {
     /// Serializes an answer, which must be an object with at least one field.
-    pub fn of(answer: &impl Serialize) -> SerializedAnswer {
+    pub fn of(answer: &impl Serialize) -> SerializedResponse {
         let body = json(answer);
         let hash = xxh3_128(&body);
-        SerializedAnswer::new(body, hash)
+        SerializedResponse::new(body, hash)
     }
 
     /// An answer that was serialized elsewhere. `hash`: XXH3-128 of `body`.
-    pub fn new(body: Vec<u8>, hash: u128) -> SerializedAnswer {
+    pub fn new(body: Vec<u8>, hash: u128) -> SerializedResponse {
         let tag = format!("\"{hash:032x}\"");
-        SerializedAnswer { body: body.into(), weak_tag: format!("W/{tag}").into(), tag: tag.into() }
+        SerializedResponse { body: body.into(), weak_tag: format!("W/{tag}").into(), tag: tag.into() }
     }
 
     /// The answer's bytes.
@@ -91,36 +91,36 @@ pub struct HourKey {
 
 /// A cache of bounded size in two halves. New answers go to the newer half. When that is full, the older half is dropped and the
 /// newer one takes its place. So nothing has to be noted when an answer is read.
-pub struct AnswerCache {
+pub struct ResponseCache {
     halves: Mutex<Halves>,
     bytes_max: usize,
 }
 
 #[derive(Default)]
 struct Halves {
-    newer: BTreeMap<HourKey, (Version, SerializedAnswer)>,
+    newer: BTreeMap<HourKey, (Version, SerializedResponse)>,
     newer_bytes: usize,
-    older: BTreeMap<HourKey, (Version, SerializedAnswer)>,
+    older: BTreeMap<HourKey, (Version, SerializedResponse)>,
 }
 
 /// Bytes of an entry besides the answer's body and the texts of its key.
 const ENTRY_BYTES: usize = 300;
 
-impl AnswerCache {
+impl ResponseCache {
     /// An empty cache of at most about `bytes_max` bytes.
-    pub fn new(bytes_max: usize) -> AnswerCache {
-        AnswerCache { halves: Mutex::default(), bytes_max }
+    pub fn new(bytes_max: usize) -> ResponseCache {
+        ResponseCache { halves: Mutex::default(), bytes_max }
     }
 
     /// The cached answer, if it is of this version.
-    pub fn get(&self, key: &HourKey, version: Version) -> Option<SerializedAnswer> {
+    pub fn get(&self, key: &HourKey, version: Version) -> Option<SerializedResponse> {
         let halves = self.lock();
         let (cached, answer) = halves.newer.get(key).or_else(|| halves.older.get(key))?;
         (*cached == version).then(|| answer.clone())
     }
 
     /// Caches an answer.
-    pub fn put(&self, key: HourKey, version: Version, answer: &SerializedAnswer) {
+    pub fn put(&self, key: HourKey, version: Version, answer: &SerializedResponse) {
         let texts = key.app.as_str().len() + key.quantiles.as_ref().map_or(0, String::len);
         let bytes = answer.body.len() + texts + ENTRY_BYTES;
         if bytes > self.bytes_max / 2 {
@@ -157,18 +157,18 @@ mod tests {
 
     #[test]
     fn as_of_is_the_last_field_and_not_in_the_tag() {
-        let answer = SerializedAnswer::of(&json!({"count": 1}));
+        let answer = SerializedResponse::of(&json!({"count": 1}));
         assert_eq!(answer.body(), r#"{"count":1}"#);
-        for answer in [answer.clone(), answer.clone(), SerializedAnswer::of(&json!({"count": 1}))] {
+        for answer in [answer.clone(), answer.clone(), SerializedResponse::of(&json!({"count": 1}))] {
             assert_eq!(answer.body_with(&json!({"offset": 3})), r#"{"count":1,"as_of":{"offset":3}}"#);
         }
-        assert_eq!(answer.tag(), SerializedAnswer::of(&json!({"count": 1})).tag());
-        assert_ne!(answer.tag(), SerializedAnswer::of(&json!({"count": 2})).tag());
+        assert_eq!(answer.tag(), SerializedResponse::of(&json!({"count": 1})).tag());
+        assert_ne!(answer.tag(), SerializedResponse::of(&json!({"count": 2})).tag());
     }
 
     #[test]
     fn only_an_answer_of_the_same_version_and_question_is_used() {
-        let (cache, answer) = (AnswerCache::new(1 << 20), SerializedAnswer::of(&json!({"count": 1})));
+        let (cache, answer) = (ResponseCache::new(1 << 20), SerializedResponse::of(&json!({"count": 1})));
         cache.put(key(1), version(1), &answer);
         assert_eq!(cache.get(&key(1), version(1)), Some(answer.clone()));
         assert_eq!(cache.get(&key(1), version(2)), None);
@@ -181,13 +181,13 @@ mod tests {
 
     #[test]
     fn answers_beyond_the_bound_are_dropped_oldest_first() {
-        let answer = SerializedAnswer::of(&json!({"count": 1}));
+        let answer = SerializedResponse::of(&json!({"count": 1}));
         let bytes = answer.body().len() + 1 + ENTRY_BYTES;
-        let cache = AnswerCache::new(2 * 3 * bytes);
+        let cache = ResponseCache::new(2 * 3 * bytes);
         (0..7).for_each(|hour| cache.put(key(hour), version(1), &answer));
         let cached: Vec<_> = (0..7).filter(|hour| cache.get(&key(*hour), version(1)).is_some()).collect();
         assert_eq!(cached, [3, 4, 5, 6]);
-        let none = AnswerCache::new(0);
+        let none = ResponseCache::new(0);
         none.put(key(0), version(1), &answer);
         assert_eq!(none.get(&key(0), version(1)), None);
     }

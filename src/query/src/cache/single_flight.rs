@@ -183,16 +183,16 @@ mod tests {
     use tokio::time::Instant;
 
     type Reads = SharedReads<u8, u32>;
-    type Question<'r> = BoxFuture<'r, Result<u32, &'static str>>;
+    type LeaderRequest<'r> = BoxFuture<'r, Result<u32, &'static str>>;
 
     /// A question. If it has to read, it finds what is sent by `sender`.
-    fn ask(reads: &Reads) -> (oneshot::Sender<Result<u32, &'static str>>, Question<'_>) {
+    fn ask(reads: &Reads) -> (oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>) {
         let (sender, receiver) = oneshot::channel();
         (sender, reads.get(&7, || async { receiver.await.unwrap() }).boxed())
     }
 
     /// A question that reads, and two that arrived meanwhile.
-    fn ask_three(reads: &Reads) -> [(oneshot::Sender<Result<u32, &'static str>>, Question<'_>); 3] {
+    fn ask_three(reads: &Reads) -> [(oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>); 3] {
         let mut three = [ask(reads), ask(reads), ask(reads)];
         assert!(three.iter_mut().all(|(_, question)| question.now_or_never().is_none()));
         three

@@ -24,7 +24,7 @@ pub struct Narrowed {
 
 /// A name, or a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Beginning {
+struct Prefix {
     text: String,
     is_whole: bool,
     is_exact: bool,
@@ -45,9 +45,9 @@ impl Apps {
 
     /// What to read for a key with this scope.
     pub fn narrow(&self, scope: Option<&Scope>) -> Narrowed {
-        let shortest = |all: &Vec<Beginning>| all.iter().map(|one| (one.is_whole, one.text.len())).min();
+        let shortest = |all: &Vec<Prefix>| all.iter().map(|one| (one.is_whole, one.text.len())).min();
         let narrowest = self.0.iter().filter_map(beginnings).max_by_key(shortest);
-        let all = || vec![Beginning { text: String::new(), is_whole: false, is_exact: self.0.is_empty() }];
+        let all = || vec![Prefix { text: String::new(), is_whole: false, is_exact: self.0.is_empty() }];
         let mut beginnings = narrowest.unwrap_or_else(all);
         let is_exact = self.0.len() <= 1 && beginnings.iter().all(|one| one.is_exact);
         // A prefix comes right before all that it covers.
@@ -56,7 +56,7 @@ impl Apps {
             true => later.text == earlier.text,
             false => later.text.starts_with(&earlier.text),
         });
-        let within = |one: &Beginning| match (AppId::new(&one.text), one.is_whole) {
+        let within = |one: &Prefix| match (AppId::new(&one.text), one.is_whole) {
             (Ok(app), true) if scope.is_none_or(|scope| scope.has(&one.text)) => vec![AppFilter::named(&app)],
             (app, false) if app.is_ok() || one.text.is_empty() => filters(scope, &one.text, ""),
             _ => Vec::new(),
@@ -66,9 +66,9 @@ impl Apps {
 }
 
 /// How all names begin that match; `None` if that is not plain to see.
-fn beginnings(matcher: &Matcher) -> Option<Vec<Beginning>> {
+fn beginnings(matcher: &Matcher) -> Option<Vec<Prefix>> {
     match matcher.op {
-        MatchOp::Equal => Some(vec![Beginning { text: matcher.value.clone(), is_whole: true, is_exact: true }]),
+        MatchOp::Equal => Some(vec![Prefix { text: matcher.value.clone(), is_whole: true, is_exact: true }]),
         // Flags reach over alternatives.
         MatchOp::Re(_) if !matcher.value.contains("(?") => {
             let signs = signs(&matcher.value);
@@ -116,7 +116,7 @@ fn alternatives(signs: &[Sign]) -> Option<Vec<&[Sign]>> {
     Some(all)
 }
 
-fn beginning(signs: &[Sign]) -> Beginning {
+fn beginning(signs: &[Sign]) -> Prefix {
     let plain = |sign: &Sign| if let Sign::Plain(plain) = sign { Some(*plain) } else { None };
     let mut text: String = signs.iter().map_while(plain).collect();
     let rest = &signs[text.chars().count()..];
@@ -129,5 +129,5 @@ fn beginning(signs: &[Sign]) -> Beginning {
     if matches!(rest, [Sign::Special('*' | '?' | '{' | '+'), ..]) {
         text.pop();
     }
-    Beginning { text, is_whole: rest.is_empty(), is_exact }
+    Prefix { text, is_whole: rest.is_empty(), is_exact }
 }

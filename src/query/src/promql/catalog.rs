@@ -1,7 +1,7 @@
 //! The metrics, and which figure of a rollup each of their series is.
 
 use super::series::{LIMIT, Labels, NAME, QUANTILE};
-use hourmark_model::domain::{Figure, Quantile, Rollup, SketchConfig};
+use hourmark_model::domain::{Quantile, Rollup, SketchConfig, Statistic};
 
 /// All response times of a window, as if they were a native histogram. It has no samples of its own, and only stands in `histogram_*`.
 pub const DISTRIBUTION: &str = "hourmark_response_time_seconds";
@@ -16,7 +16,7 @@ pub struct Metric {
     /// The label that chooses among its figures, and the values that are there without being asked for.
     pub choice: Option<(&'static str, &'static [&'static str])>,
     /// Its figure for the number in that label, if there is one for it.
-    figure: fn(f64) -> Option<Figure>,
+    figure: fn(f64) -> Option<Statistic>,
 }
 
 const LIMITS: &[&str] = &["0.1", "0.3", "1"];
@@ -27,44 +27,49 @@ pub static METRICS: [Metric; 8] = [
         name: "hourmark_apdex_ratio",
         help: "Apdex of the window for a target of `limit` seconds.",
         choice: Some((LIMIT, LIMITS)),
-        figure: |seconds| ns(seconds).map(Figure::Apdex),
+        figure: |seconds| ns(seconds).map(Statistic::Apdex),
     },
     Metric {
         name: "hourmark_response_time_average_seconds",
         help: "Average response time of the window.",
         choice: None,
-        figure: |_| Some(Figure::Average),
+        figure: |_| Some(Statistic::Average),
     },
     Metric {
         name: "hourmark_response_time_max_seconds",
         help: "Longest response time of the window.",
         choice: None,
-        figure: |_| Quantile::new(1.0).map(Figure::Quantile),
+        figure: |_| Quantile::new(1.0).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_min_seconds",
         help: "Shortest response time of the window.",
         choice: None,
-        figure: |_| Quantile::new(0.0).map(Figure::Quantile),
+        figure: |_| Quantile::new(0.0).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_quantile_seconds",
         help: "Quantiles of the response times of the window.",
         choice: Some((QUANTILE, &["0.5", "0.9", "0.95", "0.99"])),
-        figure: |quantile| Quantile::new(quantile).map(Figure::Quantile),
+        figure: |quantile| Quantile::new(quantile).map(Statistic::Quantile),
     },
     Metric {
         name: "hourmark_response_time_sum_seconds",
         help: "Sum of the response times of the window.",
         choice: None,
-        figure: |_| Some(Figure::Sum),
+        figure: |_| Some(Statistic::Sum),
     },
-    Metric { name: "hourmark_responses", help: "Events of the window.", choice: None, figure: |_| Some(Figure::Count) },
+    Metric {
+        name: "hourmark_responses",
+        help: "Events of the window.",
+        choice: None,
+        figure: |_| Some(Statistic::Count),
+    },
     Metric {
         name: "hourmark_responses_below_ratio",
         help: "Share of the events of the window that took less than `limit` seconds.",
         choice: Some((LIMIT, LIMITS)),
-        figure: |seconds| ns(seconds).map(Figure::Below),
+        figure: |seconds| ns(seconds).map(Statistic::Below),
     },
 ];
 
@@ -79,7 +84,7 @@ pub struct Kind {
     /// Its labels, but for the app.
     pub labels: Labels,
     /// What its samples are.
-    pub figure: Figure,
+    pub figure: Statistic,
 }
 
 impl Metric {
@@ -107,11 +112,15 @@ impl Kind {
     /// Its sample in a rollup. Times are in seconds, as Prometheus wants them.
     pub fn of(&self, rollup: &Rollup, sketch: &SketchConfig) -> f64 {
         let value = self.figure.of(rollup, sketch).value;
-        if matches!(self.figure, Figure::Sum | Figure::Average | Figure::Quantile(_)) { value / 1e3 } else { value }
+        if matches!(self.figure, Statistic::Sum | Statistic::Average | Statistic::Quantile(_)) {
+            value / 1e3
+        } else {
+            value
+        }
     }
 
     /// Whether the figure of merged rollups is the sum of their figures.
     pub fn adds_up(&self) -> bool {
-        matches!(self.figure, Figure::Count | Figure::Sum)
+        matches!(self.figure, Statistic::Count | Statistic::Sum)
     }
 }

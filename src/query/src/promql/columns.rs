@@ -1,9 +1,9 @@
 //! Which windows a query reads at which of its steps.
 
-use super::limits::{Refusal, STEPS_MAX, bad};
-use super::plan::{Moment, Plan, Read, Yields};
+use super::limits::{PromqlError, STEPS_MAX, bad};
+use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Quarter, Window};
+use hourmark_model::domain::{EventTime, QuarterHour, Window};
 use hourmark_model::format::Periods;
 use promql_parser::util::display_duration;
 use std::ops::Range;
@@ -35,7 +35,7 @@ impl Steps {
     }
 
     /// From `start` up to and including `end`.
-    pub fn range(start: i64, end: i64, step: i64) -> Result<Steps, Refusal> {
+    pub fn range(start: i64, end: i64, step: i64) -> Result<Steps, PromqlError> {
         match () {
             () if end < start => bad("end must not be before start"),
             () if step <= 0 => bad("step must be a millisecond or more"),
@@ -49,9 +49,9 @@ impl Steps {
 
 impl Columns {
     /// Those of a plan.
-    pub fn new(plan: &Plan, asked: Steps, window: Window) -> Result<Columns, Refusal> {
+    pub fn new(plan: &Plan, asked: Steps, window: Window) -> Result<Columns, PromqlError> {
         let mut columns = Columns { asked, window, times: Vec::new(), steps: Vec::new() };
-        if let Yields::Windows(range_ms) = plan.yields {
+        if let ResultType::Windows(range_ms) = plan.yields {
             return columns.of_windows(&plan.reads[0], range_ms);
         }
         for time in (0..=(asked.end - asked.start) / asked.step).map(|step| asked.start + step * asked.step) {
@@ -66,7 +66,7 @@ impl Columns {
     }
 
     /// A column for each window of a range, whose sample has the time at which the window begins.
-    fn of_windows(mut self, read: &Read, range_ms: i64) -> Result<Columns, Refusal> {
+    fn of_windows(mut self, read: &Read, range_ms: i64) -> Result<Columns, PromqlError> {
         if read.moment != Moment::Step {
             return bad("@ is not supported on a range that stands alone: give the parameter time");
         }
@@ -103,7 +103,7 @@ impl Columns {
 
     /// What to say if ranges are read longer than they are written.
     pub(super) fn warnings(&self, plan: &Plan) -> impl Iterator<Item = String> {
-        let alone = if let Yields::Windows(range_ms) = plan.yields { Some(range_ms) } else { None };
+        let alone = if let ResultType::Windows(range_ms) = plan.yields { Some(range_ms) } else { None };
         let ranges = plan.reads.iter().map(|read| read.range_ms).chain(alone);
         let text = |ms: i64| display_duration(&Duration::from_millis(ms.unsigned_abs()));
         ranges.filter(|range_ms| range_ms % self.window_ms() != 0).map(move |range_ms| {
@@ -115,7 +115,7 @@ impl Columns {
     /// The periods to scan for a read, and the places of those that each column is made of.
     ///
     /// They do not overlap, even where the ranges of columns do: a page of a scan would grow by the number of overlaps.
-    pub(super) fn periods(&self, read: &Read) -> Result<(Periods, Vec<Range<usize>>), Refusal> {
+    pub(super) fn periods(&self, read: &Read) -> Result<(Periods, Vec<Range<usize>>), PromqlError> {
         let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / self.window_ms());
         let ends = self.times.iter().map(|time| self.last(read, *time) + 1);
         let ranges: Vec<_> = ends.map(|end| possible(end - self.count(read.range_ms))..possible(end)).collect();
@@ -134,14 +134,14 @@ impl Columns {
             return Err(too_many_windows());
         }
         let place = |window: i64| pieces.partition_point(|piece| piece.start < window);
-        let quarter = |window: i64| Quarter::at(EventTime(window.unsigned_abs() * self.window.ms()));
+        let quarter = |window: i64| QuarterHour::at(EventTime(window.unsigned_abs() * self.window.ms()));
         let periods = pieces.iter().map(|piece| quarter(piece.start)..quarter(piece.end)).collect();
         Ok((Periods(periods), ranges.iter().map(|range| place(range.start)..place(range.end)).collect()))
     }
 }
 
-fn too_many_windows() -> Refusal {
-    Refusal::Execution(format!(
+fn too_many_windows() -> PromqlError {
+    PromqlError::Execution(format!(
         "a selector tells at most {PERIODS_MAX} windows apart: ask for a shorter range or a longer step, or merge \
          windows with sum_over_time"
     ))

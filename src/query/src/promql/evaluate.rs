@@ -1,6 +1,6 @@
 //! Computes a plan from the series that were read.
 
-use super::limits::{Budget, Refusal};
+use super::limits::{Budget, PromqlError};
 use super::operator::presence;
 use super::plan::Node;
 use super::series::{Labels, Names, Series};
@@ -20,7 +20,7 @@ pub struct Evaluation<'a> {
 
 impl Evaluation<'_> {
     /// The series of a node. Each has a value in some column.
-    pub fn of(&mut self, node: &Node) -> Result<Vec<Series>, Refusal> {
+    pub fn of(&mut self, node: &Node) -> Result<Vec<Series>, PromqlError> {
         let columns = self.times.len();
         let series = match node {
             Node::Number(number) => self.scalar(|_| *number),

@@ -32,7 +32,7 @@ pub const LISTED_MAX: usize = 100_000;
 
 /// Why a query has no answer, in the two kinds that Prometheus has for it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum PromqlError {
     /// It is wrong, or not supported, whatever the data.
     #[error("{0}")]
     BadData(String),
@@ -42,13 +42,13 @@ pub enum Refusal {
 }
 
 /// Refuses a query whatever the data.
-pub fn bad<T>(why: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::BadData(why.into()))
+pub fn bad<T>(why: impl Into<String>) -> Result<T, PromqlError> {
+    Err(PromqlError::BadData(why.into()))
 }
 
 /// Refuses a query that takes more than `limit` of `what`.
-pub fn too_much(limit: usize, what: &str) -> Refusal {
-    Refusal::Execution(format!(
+pub fn too_much(limit: usize, what: &str) -> PromqlError {
+    PromqlError::Execution(format!(
         "this takes more than {limit} {what}: select fewer apps by app_id, put topk(10, ...) right around the selector, \
          or ask for a shorter range or a longer step"
     ))
@@ -63,7 +63,7 @@ pub struct Budget {
 
 impl Budget {
     /// Whether there is room for so many more series.
-    pub fn check(&self, series: usize, columns: usize) -> Result<(), Refusal> {
+    pub fn check(&self, series: usize, columns: usize) -> Result<(), PromqlError> {
         match self.series + series {
             all if all > SERIES_MAX => Err(too_much(SERIES_MAX, "series")),
             all if all * columns > SAMPLES_MAX => Err(too_much(SAMPLES_MAX, "samples")),
@@ -72,14 +72,14 @@ impl Budget {
     }
 
     /// Counts series that stay until the query ends.
-    pub fn hold(&mut self, series: usize, columns: usize) -> Result<(), Refusal> {
+    pub fn hold(&mut self, series: usize, columns: usize) -> Result<(), PromqlError> {
         self.check(series, columns)?;
         self.series += series;
         Ok(())
     }
 
     /// Counts samples that are about to be looked at.
-    pub fn work(&mut self, samples: usize) -> Result<(), Refusal> {
+    pub fn work(&mut self, samples: usize) -> Result<(), PromqlError> {
         self.work += samples;
         if self.work > WORK_MAX { Err(too_much(WORK_MAX, "steps of computing")) } else { Ok(()) }
     }

@@ -4,13 +4,13 @@ mod functions;
 
 use super::aggregation::{Aggregation, Order, Outcome, Reduce};
 use super::catalog::{DISTRIBUTION, Kind, METRICS};
-use super::limits::{Refusal, SELECTORS_MAX, TIME_MS_MAX, bad};
+use super::limits::{PromqlError, SELECTORS_MAX, TIME_MS_MAX, bad};
 use super::operator::{Operator, Pairing, SetOperator};
-use super::plan::{Moment, Node, Plan, Read, Yields};
+use super::plan::{Moment, Node, Plan, Read, ResultType};
 use super::selector::Selector;
 use super::series::{APP, Labels, Names};
 use super::syntax;
-use hourmark_model::domain::Figure;
+use hourmark_model::domain::Statistic;
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{
     AggregateExpr, AtModifier, BinModifier, BinaryExpr, Expr, LabelModifier, Offset, VectorMatchCardinality,
@@ -31,12 +31,12 @@ struct Lowering {
 
 impl Plan {
     /// Reads a query.
-    pub fn parse(text: &str) -> Result<Plan, Refusal> {
+    pub fn parse(text: &str) -> Result<Plan, PromqlError> {
         let (tree, mut lowering) = (syntax::parse(text)?, Lowering::default());
         let (root, yields) = match bare(&tree) {
-            Expr::MatrixSelector(matrix) => (lowering.selector(&matrix.vs)?, Yields::Windows(ms(matrix.range)?)),
-            tree if is_scalar(tree) => (lowering.node(tree)?, Yields::Scalar),
-            tree => (lowering.node(tree)?, Yields::Vector),
+            Expr::MatrixSelector(matrix) => (lowering.selector(&matrix.vs)?, ResultType::Windows(ms(matrix.range)?)),
+            tree if is_scalar(tree) => (lowering.node(tree)?, ResultType::Scalar),
+            tree => (lowering.node(tree)?, ResultType::Vector),
         };
         let Lowering { reads, tells_time, warnings } = lowering;
         Ok(Plan { reads, root, yields, tells_time, warnings })
@@ -44,7 +44,7 @@ impl Plan {
 }
 
 impl Lowering {
-    fn node(&mut self, tree: &Expr) -> Result<Node, Refusal> {
+    fn node(&mut self, tree: &Expr) -> Result<Node, PromqlError> {
         match tree {
             Expr::NumberLiteral(number) => Ok(Node::Number(number.val)),
             Expr::Paren(within) => self.node(&within.expr),
@@ -64,14 +64,14 @@ impl Lowering {
     }
 
     /// A parameter, which has to be the same at each step.
-    fn number(&mut self, tree: &Expr) -> Result<f64, Refusal> {
+    fn number(&mut self, tree: &Expr) -> Result<f64, PromqlError> {
         match self.node(tree)? {
             Node::Number(number) => Ok(number),
             _ => bad(format!("{tree} has to be a constant here: write a number")),
         }
     }
 
-    fn selector(&mut self, written: &VectorSelector) -> Result<Node, Refusal> {
+    fn selector(&mut self, written: &VectorSelector) -> Result<Node, PromqlError> {
         let selector = Selector::of(written)?;
         match selector.name() {
             Some(DISTRIBUTION) => {
@@ -91,7 +91,7 @@ impl Lowering {
     }
 
     /// Adds a read, and returns its place.
-    fn read(&mut self, written: &VectorSelector, selector: Selector, kinds: Vec<Kind>) -> Result<usize, Refusal> {
+    fn read(&mut self, written: &VectorSelector, selector: Selector, kinds: Vec<Kind>) -> Result<usize, PromqlError> {
         if self.reads.len() == SELECTORS_MAX {
             return bad(format!("a query has at most {SELECTORS_MAX} selectors: split it"));
         }
@@ -111,7 +111,7 @@ impl Lowering {
         Ok(self.reads.len() - 1)
     }
 
-    fn binary(&mut self, BinaryExpr { op, lhs, rhs, modifier }: &BinaryExpr) -> Result<Node, Refusal> {
+    fn binary(&mut self, BinaryExpr { op, lhs, rhs, modifier }: &BinaryExpr) -> Result<Node, PromqlError> {
         let BinModifier { card, matching, return_bool, fill_values } = modifier.clone().unwrap_or_default();
         if fill_values.lhs.or(fill_values.rhs).is_some() {
             return bad("fill is not supported: write (a or b * 0) + b");
@@ -147,7 +147,10 @@ impl Lowering {
         })
     }
 
-    fn aggregation(&mut self, AggregateExpr { op, expr, param, modifier }: &AggregateExpr) -> Result<Node, Refusal> {
+    fn aggregation(
+        &mut self,
+        AggregateExpr { op, expr, param, modifier }: &AggregateExpr,
+    ) -> Result<Node, PromqlError> {
         let (name, by) = (op.to_string(), grouping(modifier.as_ref()));
         let outcome = match (name.as_str(), param, Reduce::named(&name)) {
             ("topk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Descending),
@@ -181,10 +184,10 @@ impl Lowering {
 
     /// Refuses sums and averages of quantiles, averages and shares: they look like the figure of all events, and are not. `merged`: the
     /// distribution that has the true one.
-    fn check_adding(&self, reduce: Reduce, within: &Node, merged: &str) -> Result<(), Refusal> {
+    fn check_adding(&self, reduce: Reduce, within: &Node, merged: &str) -> Result<(), PromqlError> {
         let read = match within {
             _ if !matches!(reduce, Reduce::Sum | Reduce::Average) => return Ok(()),
-            Node::WithScalar { operator: Operator::Compute(_) | Operator::Keep(_), series, .. } => {
+            Node::WithScalar { operator: Operator::Compute(_) | Operator::Filter(_), series, .. } => {
                 return self.check_adding(reduce, series, merged);
             }
             Node::Read(place) => &self.reads[*place],
@@ -198,10 +201,10 @@ impl Lowering {
         };
         let share = |ns: u64| format!("histogram_fraction(0, {}, {merged})", ns as f64 / 1e9);
         let instead = match *figure {
-            Figure::Quantile(quantile) => format!("histogram_quantile({}, {merged})", quantile.value()),
-            Figure::Below(ns) => share(ns),
-            Figure::Apdex(ns) => format!("({} + {}) / 2", share(ns), share(ns.saturating_mul(4))),
-            Figure::Average | Figure::Count | Figure::Sum => format!("histogram_avg({merged})"),
+            Statistic::Quantile(quantile) => format!("histogram_quantile({}, {merged})", quantile.value()),
+            Statistic::Below(ns) => share(ns),
+            Statistic::Apdex(ns) => format!("({} + {}) / 2", share(ns), share(ns.saturating_mul(4))),
+            Statistic::Average | Statistic::Count | Statistic::Sum => format!("histogram_avg({merged})"),
         };
         bad(format!("a sum or an average of these figures is not the figure of all their events: write {instead}"))
     }
@@ -226,7 +229,7 @@ fn grouping(modifier: Option<&LabelModifier>) -> Names {
 }
 
 /// The labels of what `absent` answers for this.
-fn absent_labels(tree: &Expr) -> Result<Labels, Refusal> {
+fn absent_labels(tree: &Expr) -> Result<Labels, PromqlError> {
     match bare(tree) {
         Expr::VectorSelector(selector) => Selector::of(selector)?.absent_labels(),
         Expr::MatrixSelector(matrix) => Selector::of(&matrix.vs)?.absent_labels(),
@@ -243,7 +246,7 @@ fn is_scalar(tree: &Expr) -> bool {
     tree.value_type() == ValueType::Scalar
 }
 
-fn ms(duration: Duration) -> Result<i64, Refusal> {
+fn ms(duration: Duration) -> Result<i64, PromqlError> {
     let ms = i64::try_from(duration.as_millis()).ok().filter(|ms| *ms <= TIME_MS_MAX);
     ms.map_or_else(|| bad("a time or a duration is too large: times are in seconds since 1970"), Ok)
 }

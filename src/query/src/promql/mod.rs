@@ -8,7 +8,6 @@
 //! selectors are one *column*, which is computed once.
 
 mod aggregation;
-mod answer;
 mod apps;
 mod catalog;
 mod columns;
@@ -19,18 +18,19 @@ mod lower;
 mod operator;
 mod plan;
 mod reading;
+mod response;
 mod selector;
 mod series;
 mod syntax;
 #[cfg(test)]
 mod tests;
 
-pub use answer::{Shape, answer};
 pub use catalog::{DISTRIBUTION, METRICS};
 pub use columns::{Columns, Steps};
 pub use exposition::exposition;
-pub use limits::{Budget, LISTED_MAX, Refusal, SELECTORS_MAX, TIME_MS_MAX};
+pub use limits::{Budget, LISTED_MAX, PromqlError, SELECTORS_MAX, TIME_MS_MAX};
 pub use plan::Plan;
 pub use reading::Reading;
+pub use response::{Shape, answer};
 pub use selector::Selector;
 pub use series::{APP, Labels};

@@ -1,6 +1,6 @@
 //! The operators between two values, and how they pair series.
 
-use super::limits::Refusal;
+use super::limits::PromqlError;
 use super::series::{Collector, Labels, Names, Series};
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ pub enum Operator {
     /// Makes a number.
     Compute(fn(f64, f64) -> f64),
     /// Keeps the samples for which it holds.
-    Keep(fn(f64, f64) -> bool),
+    Filter(fn(f64, f64) -> bool),
     /// Makes 1 where it holds, and otherwise 0.
-    Tell(fn(f64, f64) -> bool),
+    CompareBool(fn(f64, f64) -> bool),
 }
 
 /// An operator between two sets of series.
@@ -39,7 +39,7 @@ pub struct Pairing {
 impl Operator {
     /// The operator with this sign. `tells`: whether it has `bool` behind it.
     pub fn named(sign: &str, tells: bool) -> Option<Operator> {
-        let comparison = if tells { Operator::Tell } else { Operator::Keep };
+        let comparison = if tells { Operator::CompareBool } else { Operator::Filter };
         Some(match sign {
             "+" => Operator::Compute(|left, right| left + right),
             "-" => Operator::Compute(|left, right| left - right),
@@ -62,14 +62,14 @@ impl Operator {
     pub fn of(self, left: f64, right: f64, kept: f64) -> Option<f64> {
         match self {
             Operator::Compute(compute) => Some(compute(left, right)),
-            Operator::Keep(holds) => holds(left, right).then_some(kept),
-            Operator::Tell(holds) => Some(f64::from(holds(left, right))),
+            Operator::Filter(holds) => holds(left, right).then_some(kept),
+            Operator::CompareBool(holds) => Some(f64::from(holds(left, right))),
         }
     }
 
     /// A computed value loses the name of its metric, as in Prometheus.
     fn labels(self, labels: Labels) -> Labels {
-        if matches!(self, Operator::Keep(_)) { labels } else { labels.unnamed() }
+        if matches!(self, Operator::Filter(_)) { labels } else { labels.unnamed() }
     }
 
     /// Between each series and a scalar, which stands on the left if `is_swapped`.
@@ -87,7 +87,7 @@ impl Operator {
     }
 
     /// Between the pairs of two sides.
-    pub fn paired(self, left: &[Series], right: &[Series], pairing: Pairing) -> Result<Vec<Series>, Refusal> {
+    pub fn paired(self, left: &[Series], right: &[Series], pairing: Pairing) -> Result<Vec<Series>, PromqlError> {
         let (many, ones) = if pairing.is_swapped { (right, left) } else { (left, right) };
         let (partners, mut results) = (partners(ones, many, pairing.on)?, Collector::default());
         for series in many {
@@ -111,7 +111,11 @@ impl Operator {
 type Partner<'a> = Option<(f64, &'a Labels)>;
 
 /// For the labels of each pair, its sample of the side of one in each column.
-fn partners<'a>(ones: &'a [Series], many: &[Series], on: Names) -> Result<BTreeMap<Labels, Vec<Partner<'a>>>, Refusal> {
+fn partners<'a>(
+    ones: &'a [Series],
+    many: &[Series],
+    on: Names,
+) -> Result<BTreeMap<Labels, Vec<Partner<'a>>>, PromqlError> {
     let is_wanted = presence(many, Names::default()).into_values().next().unwrap_or_default();
     let mut all: BTreeMap<Labels, Vec<Partner<'a>>> = BTreeMap::new();
     for series in ones {
@@ -127,8 +131,8 @@ fn partners<'a>(ones: &'a [Series], many: &[Series], on: Names) -> Result<BTreeM
     Ok(all)
 }
 
-fn ambiguous(labels: &Labels) -> Refusal {
-    Refusal::Execution(format!(
+fn ambiguous(labels: &Labels) -> PromqlError {
+    PromqlError::Execution(format!(
         "several series match for {}: select one quantile or limit, or let the side that has several be the one of \
          group_left or group_right",
         labels.json()

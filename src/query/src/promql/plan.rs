@@ -11,7 +11,7 @@ pub struct Plan {
     /// What its selectors read.
     pub reads: Vec<Read>,
     pub(super) root: Node,
-    pub(super) yields: Yields,
+    pub(super) yields: ResultType,
     /// Whether it has the time of a step in it, so that no two steps are alike.
     pub(super) tells_time: bool,
     pub(super) warnings: Vec<String>,
@@ -19,7 +19,7 @@ pub struct Plan {
 
 /// The type of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Yields {
+pub enum ResultType {
     Scalar,
     Vector,
     /// The windows of a selector with a range of so many ms.

@@ -1,11 +1,11 @@
 //! Makes the series of a selector out of the pages of its scan, and keeps no rollup of an app.
 
 use super::columns::Columns;
-use super::limits::{Budget, Refusal};
+use super::limits::{Budget, PromqlError};
 use super::plan::Read;
 use super::series::{APP, Series};
 use crate::scan::Scan;
-use crate::scan::accumulator::Keep;
+use crate::scan::accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{Rollup, SketchConfig};
 use hourmark_model::format::{AppRollups, add_to};
@@ -41,9 +41,9 @@ impl Reading {
         scope: Option<&Scope>,
         sketch: &SketchConfig,
         budget: Budget,
-    ) -> Result<(Reading, Option<Scan>), Refusal> {
+    ) -> Result<(Reading, Option<Scan>), PromqlError> {
         let ((periods, places), apps) = (columns.periods(read)?, read.apps.narrow(scope));
-        let keep = if read.is_total && apps.is_exact { Keep::Totals } else { Keep::Apps };
+        let keep = if read.is_total && apps.is_exact { Reduction::Totals } else { Reduction::Apps };
         let has_any = !(periods.0.is_empty() || read.kinds.is_empty());
         let (read, sketch, totals, fresh, aggregated) = (read.clone(), sketch.clone(), vec![], vec![], vec![]);
         let reading = Reading { read, sketch, places, budget, totals, fresh, aggregated };
@@ -51,7 +51,7 @@ impl Reading {
     }
 
     /// Takes an app of a page.
-    pub fn add(&mut self, AppRollups { app, rollups }: &AppRollups) -> Result<(), Refusal> {
+    pub fn add(&mut self, AppRollups { app, rollups }: &AppRollups) -> Result<(), PromqlError> {
         match self.read.apps.has(app.as_str()) {
             true if self.read.is_total => self.add_totals(rollups),
             true => self.add_series(app.as_str(), rollups)?,
@@ -66,7 +66,7 @@ impl Reading {
     }
 
     /// The series in the order of their labels, or their aggregation; and what the query has taken with them.
-    pub fn finish(mut self) -> Result<(Vec<Series>, Budget), Refusal> {
+    pub fn finish(mut self) -> Result<(Vec<Series>, Budget), PromqlError> {
         let totals = std::mem::take(&mut self.totals);
         self.add_series("", &totals)?;
         self.aggregate()?;
@@ -76,7 +76,7 @@ impl Reading {
         Ok((self.fresh, self.budget))
     }
 
-    fn add_series(&mut self, app: &str, rollups: &[(usize, Rollup)]) -> Result<(), Refusal> {
+    fn add_series(&mut self, app: &str, rollups: &[(usize, Rollup)]) -> Result<(), PromqlError> {
         let (columns, kinds) = (self.places.len(), &self.read.kinds);
         let found = |place: usize| rollups.partition_point(|(other, _)| *other < place);
         let parts: Vec<_> = self.places.iter().map(|places| found(places.start)..found(places.end)).collect();
@@ -111,7 +111,7 @@ impl Reading {
         self.budget.check(self.fresh.len().max(self.aggregated.len()), columns)
     }
 
-    fn aggregate(&mut self) -> Result<(), Refusal> {
+    fn aggregate(&mut self) -> Result<(), PromqlError> {
         let Some((first, second)) = self.read.aggregation.and_then(|first| Some((first, first.of_parts()?))) else {
             return Ok(());
         };

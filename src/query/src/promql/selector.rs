@@ -2,7 +2,7 @@
 
 use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
-use super::limits::{Refusal, bad};
+use super::limits::{PromqlError, bad};
 use super::series::{APP, LABELS, Labels, NAME, QUANTILE};
 use super::syntax;
 use promql_parser::label::{MatchOp, Matcher};
@@ -23,7 +23,7 @@ pub struct Selector {
 
 impl Selector {
     /// Reads a selector that stands alone, as in `match[]`.
-    pub fn parse(text: &str) -> Result<Selector, Refusal> {
+    pub fn parse(text: &str) -> Result<Selector, PromqlError> {
         match syntax::parse(text)? {
             Expr::VectorSelector(selector) => Selector::of(&selector),
             _ => bad("match[] takes a selector, such as hourmark_responses{app_id=\"checkout\"}"),
@@ -35,7 +35,7 @@ impl Selector {
         Selector { apps: Apps::default(), others: Vec::new() }
     }
 
-    pub(super) fn of(selector: &VectorSelector) -> Result<Selector, Refusal> {
+    pub(super) fn of(selector: &VectorSelector) -> Result<Selector, PromqlError> {
         if !selector.matchers.or_matchers.is_empty() {
             return bad("`or` cannot stand within braces: write it between two selectors");
         }
@@ -56,7 +56,7 @@ impl Selector {
     }
 
     /// The series with samples that it has of each app.
-    pub(super) fn kinds(&self) -> Result<Vec<Kind>, Refusal> {
+    pub(super) fn kinds(&self) -> Result<Vec<Kind>, PromqlError> {
         let mut kinds = Vec::new();
         for metric in &METRICS {
             let all = self.choices(metric)?.into_iter().filter_map(|value| metric.kind(&value));
@@ -66,13 +66,13 @@ impl Selector {
     }
 
     /// The labels of all series that it has of each app, but for the app.
-    pub fn listed(&self) -> Result<Vec<Labels>, Refusal> {
+    pub fn listed(&self) -> Result<Vec<Labels>, PromqlError> {
         let distribution = self.has_distribution().then(|| Labels::default().with(NAME, DISTRIBUTION));
         Ok(self.kinds()?.into_iter().map(|kind| kind.labels).chain(distribution).collect())
     }
 
     /// The labels of what `absent` answers: those that one matcher, and no other, sets equal to a value.
-    pub(super) fn absent_labels(&self) -> Result<Labels, Refusal> {
+    pub(super) fn absent_labels(&self) -> Result<Labels, PromqlError> {
         let all = || self.apps.0.iter().chain(&self.others).filter(|matcher| matcher.name != NAME);
         let mut labels = Labels::default();
         for matcher in all().filter(|matcher| matcher.op == MatchOp::Equal && !matcher.value.is_empty()) {
@@ -91,7 +91,7 @@ impl Selector {
     }
 
     /// The usual quantiles or limits of a metric, and those that the selector spells out: any of them can be computed.
-    fn choices(&self, metric: &Metric) -> Result<BTreeSet<String>, Refusal> {
+    fn choices(&self, metric: &Metric) -> Result<BTreeSet<String>, PromqlError> {
         let mut values: BTreeSet<String> = metric.usual().iter().map(|value| (*value).to_owned()).collect();
         let Some((label, _)) = metric.choice else { return Ok(values) };
         for Matcher { op, value, .. } in self.others.iter().filter(|matcher| matcher.name == label) {

@@ -1,6 +1,6 @@
 //! Series and their labels. No supported function makes up labels, so there are only those of [`LABELS`].
 
-use super::limits::{Budget, Refusal};
+use super::limits::{Budget, PromqlError};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -123,7 +123,7 @@ pub struct Collector {
 
 impl Collector {
     /// The values of the series with these labels.
-    pub fn values(&mut self, labels: &Labels, columns: usize) -> Result<&mut [Option<f64>], Refusal> {
+    pub fn values(&mut self, labels: &Labels, columns: usize) -> Result<&mut [Option<f64>], PromqlError> {
         let place = self.places.get(labels).copied().unwrap_or(self.series.len());
         if place == self.series.len() {
             Budget::default().check(place + 1, columns)?;

@@ -3,21 +3,21 @@
 //! It limits neither the depth of a query nor its regular expressions. It panics at a duration of `1e30` or `inf` seconds, and takes
 //! a part of a duration that does not fit 32 bits for zero.
 
-use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX, Refusal, SELECTORS_MAX, bad};
+use super::limits::{OPERATORS_MAX, PromqlError, QUERY_BYTES_MAX, SELECTORS_MAX, bad};
 use promql_parser::parser::Expr;
 
 /// Any number of so many digits fits 32 bits.
 const DURATION_DIGITS_MAX: usize = 9;
 
 /// Reads a query.
-pub fn parse(text: &str) -> Result<Expr, Refusal> {
+pub fn parse(text: &str) -> Result<Expr, PromqlError> {
     check(text)?;
     let parsed = std::panic::catch_unwind(|| promql_parser::parser::parse(text));
     parsed.unwrap_or_else(|_| Err("it cannot be read".to_owned())).or_else(|why| bad(format!("parse error: {why}")))
 }
 
 /// Refuses what the parser must not see.
-pub fn check(text: &str) -> Result<(), Refusal> {
+pub fn check(text: &str) -> Result<(), PromqlError> {
     if text.len() > QUERY_BYTES_MAX {
         return bad(format!(
             "a query has at most {QUERY_BYTES_MAX} bytes: select apps by a prefix, app_id=~\"shop-.*\""

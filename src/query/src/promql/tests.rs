@@ -29,13 +29,13 @@ const PIECES: &[&str] = &[
 
 fn refusal(query: &str) -> String {
     match Plan::parse(query) {
-        Err(Refusal::BadData(why)) => why,
+        Err(PromqlError::BadData(why)) => why,
         _ => panic!("{query} is not refused"),
     }
 }
 
 /// Carries a plan out on two apps that have an event in every period.
-fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, Refusal> {
+fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, PromqlError> {
     let (sketch, mut rollup, mut read) = (SketchConfig::default(), Rollup::default(), Vec::new());
     rollup.record(ResponseTime(5), false, &sketch);
     shape.check(plan)?;

@@ -3,13 +3,13 @@
 //! | message | bytes |
 //! |---|---|
 //! | request | version (1), then a [`Request`] in postcard |
-//! | answer | version (1), then a `Result` of [`Answer`] or [`ReadError`] in postcard |
+//! | answer | version (1), then a `Result` of [`LeaderResponse`] or [`ReadError`] in postcard |
 //!
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
 use super::replica::{AppsPage, Progress, ReadError};
-use crate::scan::accumulator::{Gathered, Keep};
+use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::Version;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour, Rollup};
@@ -34,14 +34,14 @@ pub struct Request {
     /// How long the asking node waits for the answer, in ms.
     pub timeout_ms: u64,
     /// The question.
-    pub question: Question,
+    pub question: LeaderRequest,
 }
 
 /// What a node may ask a leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Question {
+pub enum LeaderRequest {
     /// Hours of an app.
-    Hours(HoursQuestion),
+    Hours(HoursRequest),
     /// One rollup of a range of hours.
     Summary {
         /// The app.
@@ -50,7 +50,7 @@ pub enum Question {
         from: Hour,
         /// The end of the range, which is not in it.
         to: Hour,
-        /// If more hours have events, the answer is [`Answer::TooManyHours`].
+        /// If more hours have events, the answer is [`LeaderResponse::TooManyHours`].
         hours_max: u64,
     },
     /// The apps that have events.
@@ -58,12 +58,12 @@ pub enum Question {
     /// How far the partition's events are aggregated.
     Progress,
     /// A page of a scan, from feature level 3 on.
-    Scan(ScanSelection, Keep),
+    Scan(ScanSelection, Reduction),
 }
 
 /// Asks for hours of an app.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct HoursQuestion {
+pub struct HoursRequest {
     /// The hours. More than [`ANSWER_HOURS_MAX`] are never answered.
     pub selection: HourSelection,
     /// Versions that the asking node has cached, oldest hour first. Those that are still current are not sent again.
@@ -72,17 +72,17 @@ pub struct HoursQuestion {
 
 /// A leader's answer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Answer {
-    /// To [`Question::Hours`].
+pub enum LeaderResponse {
+    /// To [`LeaderRequest::Hours`].
     Hours {
         /// Whether the app has events at all.
         is_known: bool,
         /// Oldest first.
-        rows: Vec<AnswerRow>,
+        rows: Vec<ResponseRow>,
         /// Whether the range has further hours with events after the last row.
         has_more: bool,
     },
-    /// To [`Question::Summary`].
+    /// To [`LeaderRequest::Summary`].
     Summary {
         /// Whether the app has events at all.
         is_known: bool,
@@ -91,47 +91,48 @@ pub enum Answer {
         /// Their merged rollup, in the layout of a stored row.
         row: Bytes,
     },
-    /// To [`Question::Summary`]: too many hours have events.
+    /// To [`LeaderRequest::Summary`]: too many hours have events.
     TooManyHours,
-    /// To [`Question::Apps`].
+    /// To [`LeaderRequest::Apps`].
     Apps(AppsPage),
-    /// To [`Question::Progress`].
+    /// To [`LeaderRequest::Progress`].
     Progress(Progress),
-    /// To [`Question::Scan`].
-    Scan(ScanAnswer),
+    /// To [`LeaderRequest::Scan`].
+    Scan(ScanResponse),
 }
 
 /// A page of a scan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ScanAnswer {
+pub struct ScanResponse {
     /// What was wanted of it.
-    pub kept: Kept,
+    pub kept: EncodedAccumulator,
     /// The next page begins after this name; `None` if there is none.
     pub through: Option<AppId>,
     /// See [`Scanned::is_undivided`](hourmark_model::format::Scanned::is_undivided).
     pub is_undivided: bool,
 }
 
-/// A [`Gathered`] with its rollups in the layout of stored rows.
+/// A [`Accumulator`] with its rollups in the layout of stored rows.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct EncodedAccumulator {
     apps: Vec<(AppId, Vec<(usize, Bytes)>)>,
     app_count: u64,
     totals: Vec<(usize, Bytes)>,
 }
 
-impl Kept {
+impl EncodedAccumulator {
     /// Encodes the totals, and apps until they have `bytes_max`. Returns the last of these too if others are left out.
-    pub fn encode(gathered: Gathered, bytes_max: usize) -> (Kept, Option<AppId>) {
+    pub fn encode(gathered: Accumulator, bytes_max: usize) -> (EncodedAccumulator, Option<AppId>) {
         let encode = |rollups: Vec<(usize, Rollup)>| -> Vec<_> {
             rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
         };
-        let mut kept = Kept { apps: Vec::new(), app_count: gathered.app_count, totals: encode(gathered.totals) };
+        let mut kept =
+            EncodedAccumulator { apps: Vec::new(), app_count: gathered.app_count, totals: encode(gathered.totals) };
         let mut bytes = 0;
         for AppRollups { app, rollups } in gathered.apps {
             if bytes >= bytes_max {
                 let last = kept.apps.last().map(|(app, _)| app.clone());
-                return (Kept { app_count: kept.apps.len() as u64, ..kept }, last);
+                return (EncodedAccumulator { app_count: kept.apps.len() as u64, ..kept }, last);
             }
             let rows = encode(rollups);
             bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
@@ -141,18 +142,22 @@ impl Kept {
     }
 
     /// Decodes the rollups.
-    pub fn decode(self) -> Result<Gathered, format::Error> {
+    pub fn decode(self) -> Result<Accumulator, format::Error> {
         let decode = |rows: Vec<(usize, Bytes)>| -> Result<Vec<_>, format::Error> {
             rows.into_iter().map(|(place, row)| Ok((place, StoredRollup::decode(&row)?.rollup))).collect()
         };
         let apps = self.apps.into_iter().map(|(app, rows)| decode(rows).map(|rollups| AppRollups { app, rollups }));
-        Ok(Gathered { apps: apps.collect::<Result<_, _>>()?, app_count: self.app_count, totals: decode(self.totals)? })
+        Ok(Accumulator {
+            apps: apps.collect::<Result<_, _>>()?,
+            app_count: self.app_count,
+            totals: decode(self.totals)?,
+        })
     }
 }
 
 /// An hour in an answer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct AnswerRow {
+pub struct ResponseRow {
     /// The hour.
     pub hour: Hour,
     /// The version of its rollup.
@@ -179,12 +184,12 @@ impl Request {
 }
 
 /// Writes an answer.
-pub fn encode_answer(answer: &Result<Answer, ReadError>) -> Bytes {
+pub fn encode_answer(answer: &Result<LeaderResponse, ReadError>) -> Bytes {
     encode(answer)
 }
 
 /// Reads an answer.
-pub fn decode_answer(bytes: &[u8]) -> Result<Result<Answer, ReadError>, Unreadable> {
+pub fn decode_answer(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
     decode(bytes).ok_or(Unreadable("read answer"))
 }
 
@@ -208,7 +213,7 @@ mod tests {
     use crate::scan::accumulator::Ranking;
     use crate::state::HourState;
     use cluster_base::Offset;
-    use hourmark_model::domain::{Figure, Quarter};
+    use hourmark_model::domain::{QuarterHour, Statistic};
     use hourmark_model::format::{AppFilter, AppHours, Periods, golden};
     use proptest::prelude::*;
 
@@ -221,37 +226,46 @@ mod tests {
     fn requests() -> Vec<(&'static str, Request)> {
         let cached = vec![(Hour(498_740), VERSION_OF_ROW)];
         let selection = HourSelection { app: app(), hours: Hour(498_740)..Hour(498_764), hours_max: 24 };
-        let hours = HoursQuestion { selection, cached };
+        let hours = HoursRequest { selection, cached };
         let apps = AppSelection { prefix: "ch".to_owned(), after: Some("checkin".to_owned()), apps_max: 100 };
-        let periods = Periods(vec![Quarter(4)..Quarter(8), Quarter(100)..Quarter(103)]);
+        let periods = Periods(vec![QuarterHour(4)..QuarterHour(8), QuarterHour(100)..QuarterHour(103)]);
         let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
-        let figure = Some(Figure::Apdex(300_000_000));
+        let figure = Some(Statistic::Apdex(300_000_000));
         let ranking = Ranking { period: 1, figure, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
         vec![
-            ("read-hours-v1", Question::Hours(hours)),
-            ("read-summary-v1", Question::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
-            ("read-apps-v1", Question::Apps(apps)),
-            ("read-progress-v1", Question::Progress),
-            ("read-scan-v1", Question::Scan(scan, Keep::Best(ranking))),
+            ("read-hours-v1", LeaderRequest::Hours(hours)),
+            ("read-summary-v1", LeaderRequest::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
+            ("read-apps-v1", LeaderRequest::Apps(apps)),
+            ("read-progress-v1", LeaderRequest::Progress),
+            ("read-scan-v1", LeaderRequest::Scan(scan, Reduction::TopK(ranking))),
         ]
         .into_iter()
         .map(|(name, question)| (name, Request { timeout_ms: 9_999, question }))
         .collect()
     }
 
-    fn answers() -> Vec<(&'static str, Result<Answer, ReadError>)> {
-        let row = |hour, row| AnswerRow { hour: Hour(hour), version: VERSION_OF_ROW, row };
+    fn answers() -> Vec<(&'static str, Result<LeaderResponse, ReadError>)> {
+        let row = |hour, row| ResponseRow { hour: Hour(hour), version: VERSION_OF_ROW, row };
         let rows = vec![row(498_740, None), row(498_741, Some(Bytes::from_static(b"row")))];
         let apps = vec![AppHours { app: app(), first: Hour(3), last: Hour(498_740) }];
         let periods = vec![(1, Bytes::from_static(b"row"))];
-        let kept = Kept { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
+        let kept = EncodedAccumulator { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
         vec![
-            ("answer-hours-v1", Ok(Answer::Hours { is_known: true, rows, has_more: true })),
-            ("answer-summary-v1", Ok(Answer::Summary { is_known: true, hours: 9, row: Bytes::from_static(b"row") })),
-            ("answer-too-many-hours-v1", Ok(Answer::TooManyHours)),
-            ("answer-apps-v1", Ok(Answer::Apps(AppsPage { apps, has_more: false }))),
-            ("answer-progress-v1", Ok(Answer::Progress(Progress { consumed: Some(Offset(7)), lag_events: 12 }))),
-            ("answer-scan-v1", Ok(Answer::Scan(ScanAnswer { kept, through: Some(app()), is_undivided: false }))),
+            ("answer-hours-v1", Ok(LeaderResponse::Hours { is_known: true, rows, has_more: true })),
+            (
+                "answer-summary-v1",
+                Ok(LeaderResponse::Summary { is_known: true, hours: 9, row: Bytes::from_static(b"row") }),
+            ),
+            ("answer-too-many-hours-v1", Ok(LeaderResponse::TooManyHours)),
+            ("answer-apps-v1", Ok(LeaderResponse::Apps(AppsPage { apps, has_more: false }))),
+            (
+                "answer-progress-v1",
+                Ok(LeaderResponse::Progress(Progress { consumed: Some(Offset(7)), lag_events: 12 })),
+            ),
+            (
+                "answer-scan-v1",
+                Ok(LeaderResponse::Scan(ScanResponse { kept, through: Some(app()), is_undivided: false })),
+            ),
             ("answer-not-leader-v1", Err(ReadError::NotLeader)),
             ("answer-unavailable-v1", Err(ReadError::Unavailable("no majority".to_owned()))),
         ]
@@ -291,8 +305,8 @@ mod tests {
         fn requests_round_trip(name in "[^\\x00-\\x1f\\x7f]{1,20}", from: u32, to: u32, hours_max in 0usize..5000, revision: u64, count: u64, late: u64) {
             let version = Version { revision, count, late, state: HourState::Open };
             let selection = HourSelection { app: AppId::new(&name).unwrap(), hours: Hour(from)..Hour(to), hours_max };
-            let question = HoursQuestion { selection, cached: vec![(Hour(from), version); 3] };
-            let request = Request { timeout_ms: count, question: Question::Hours(question) };
+            let question = HoursRequest { selection, cached: vec![(Hour(from), version); 3] };
+            let request = Request { timeout_ms: count, question: LeaderRequest::Hours(question) };
             prop_assert_eq!(Request::decode(&request.encode()), Ok(request));
         }
     }

@@ -16,7 +16,7 @@ pub trait Partitions: Send + Sync + 'static {
     fn of_slot(&self, slot: u16) -> PartitionId;
 
     /// Sends a request to the node that leads `partition`, which answers with [`crate::LedPartitions::serve`].
-    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, AskError>;
+    async fn ask_leader(&self, partition: PartitionId, request: Bytes, deadline: Instant) -> Result<Bytes, CallError>;
 }
 
 /// What changes while a node runs. `src/node` implements it with its clock and the cluster's metadata.
@@ -34,4 +34,4 @@ pub trait Conditions: Send + Sync + 'static {
 /// No leader has answered. Asking again is always safe.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct AskError(pub String);
+pub struct CallError(pub String);

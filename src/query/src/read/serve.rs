@@ -2,11 +2,11 @@
 
 use super::led_partitions::{LedPartitions, Summary};
 use super::message::{
-    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, Answer, AnswerRow, HoursQuestion, Kept, Question, Request, ScanAnswer,
-    encode_answer,
+    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, EncodedAccumulator, HoursRequest, LeaderRequest, LeaderResponse, Request,
+    ResponseRow, ScanResponse, encode_answer,
 };
 use super::replica::ReadError;
-use crate::scan::accumulator::{Gathered, Keep};
+use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
@@ -38,22 +38,32 @@ impl LedPartitions {
         encode_answer(&answer)
     }
 
-    async fn answer(&self, partition: PartitionId, question: Question, deadline: Instant) -> Result<Answer, ReadError> {
+    async fn answer(
+        &self,
+        partition: PartitionId,
+        question: LeaderRequest,
+        deadline: Instant,
+    ) -> Result<LeaderResponse, ReadError> {
         match question {
-            Question::Hours(question) => self.answer_hours(partition, question, deadline).await,
-            Question::Summary { app, from, to, hours_max } => {
+            LeaderRequest::Hours(question) => self.answer_hours(partition, question, deadline).await,
+            LeaderRequest::Summary { app, from, to, hours_max } => {
                 let selection = HourSelection { app, hours: from..to, hours_max: SUMMARY_HOURS_PER_READ };
                 self.summarize(partition, selection, hours_max, deadline).await
             }
-            Question::Apps(selection) => self.apps(partition, &selection, deadline).await.map(Answer::Apps),
-            Question::Progress => self.progress(partition).map(Answer::Progress).ok_or(ReadError::NoReplica),
-            Question::Scan(selection, keep) => {
+            LeaderRequest::Apps(selection) => {
+                self.apps(partition, &selection, deadline).await.map(LeaderResponse::Apps)
+            }
+            LeaderRequest::Progress => {
+                self.progress(partition).map(LeaderResponse::Progress).ok_or(ReadError::NoReplica)
+            }
+            LeaderRequest::Scan(selection, keep) => {
                 let scanned = self.scan(partition, &selection, deadline).await?;
                 let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
                 // Only apps in the order of their names can be left for the next page. A ranking has few.
-                let bytes_max = if keep == Keep::Apps { ANSWER_BYTES_MAX } else { usize::MAX };
-                let (kept, last) = Kept::encode(Gathered::of(scanned, &keep, self.sketch()), bytes_max);
-                Ok(Answer::Scan(ScanAnswer { kept, through: last.or(through), is_undivided }))
+                let bytes_max = if keep == Reduction::Apps { ANSWER_BYTES_MAX } else { usize::MAX };
+                let (kept, last) =
+                    EncodedAccumulator::encode(Accumulator::of(scanned, &keep, self.sketch()), bytes_max);
+                Ok(LeaderResponse::Scan(ScanResponse { kept, through: last.or(through), is_undivided }))
             }
         }
     }
@@ -61,15 +71,15 @@ impl LedPartitions {
     async fn answer_hours(
         &self,
         partition: PartitionId,
-        question: HoursQuestion,
+        question: HoursRequest,
         deadline: Instant,
-    ) -> Result<Answer, ReadError> {
-        let HoursQuestion { mut selection, cached } = question;
+    ) -> Result<LeaderResponse, ReadError> {
+        let HoursRequest { mut selection, cached } = question;
         selection.hours_max = selection.hours_max.clamp(1, ANSWER_HOURS_MAX);
         let page = self.hours(partition, &selection, deadline).await?;
         let cached: BTreeMap<Hour, Version> = cached.into_iter().collect();
         let (rows, is_cut) = answer_rows(page.rows, &cached).await;
-        Ok(Answer::Hours { is_known: page.is_known, rows, has_more: page.has_more || is_cut })
+        Ok(LeaderResponse::Hours { is_known: page.is_known, rows, has_more: page.has_more || is_cut })
     }
 
     /// Reads all selected hours, page by page, unless more than `hours_max` have events.
@@ -79,19 +89,19 @@ impl LedPartitions {
         mut selection: HourSelection,
         hours_max: u64,
         deadline: Instant,
-    ) -> Result<Answer, ReadError> {
+    ) -> Result<LeaderResponse, ReadError> {
         let mut summary = Summary::default();
         loop {
             let page = self.summary(partition, &selection, deadline).await?;
             summary.add(page.summary.hours, &page.summary.rollup, self.sketch());
             if summary.hours > hours_max {
-                return Ok(Answer::TooManyHours);
+                return Ok(LeaderResponse::TooManyHours);
             }
             match page.next {
                 Some(next) => selection.hours.start = next,
                 None => {
                     let row = StoredRollup { revision: 0, rollup: summary.rollup }.encode();
-                    return Ok(Answer::Summary { is_known: page.is_known, hours: summary.hours, row });
+                    return Ok(LeaderResponse::Summary { is_known: page.is_known, hours: summary.hours, row });
                 }
             }
         }
@@ -105,7 +115,7 @@ pub fn answer_while_starting() -> Bytes {
 
 /// Encodes rows, without the rollups that the asking node has cached in the same version. Returns whether the last rows were left out
 /// because the answer was full.
-async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<AnswerRow>, bool) {
+async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<ResponseRow>, bool) {
     let total = rows.len();
     let mut bytes = 0;
     let mut answer = Vec::with_capacity(total);
@@ -119,7 +129,7 @@ async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (V
         let is_cached = cached.get(&hour) == Some(&version);
         let row = (!is_cached).then(|| stored.encode());
         bytes += row.as_ref().map_or(0, Bytes::len);
-        answer.push(AnswerRow { hour, version, row });
+        answer.push(ResponseRow { hour, version, row });
     }
     let is_cut = answer.len() < total;
     (answer, is_cut)

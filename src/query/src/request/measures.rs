@@ -3,7 +3,7 @@
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
 use crate::response::Numbers;
-use hourmark_model::domain::{Bounded, Figure, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -35,20 +35,21 @@ pub struct Measured {
     /// With `below`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub below: Option<BelowAnswer>,
+    pub below: Option<BelowResponse>,
     /// With `apdex`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub apdex: Option<ApdexAnswer>,
+    pub apdex: Option<ApdexResponse>,
     /// With `slo`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub slo: Option<SloAnswer>,
+    pub slo: Option<SloResponse>,
 }
 
 /// The events that took less than a limit. Only those within twice the relative accuracy of it are in doubt.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct BelowAnswer {
+#[schema(as = BelowAnswer)]
+pub struct BelowResponse {
     /// The limit.
     #[schema(example = 300.0)]
     pub limit_ms: f64,
@@ -68,7 +69,8 @@ pub struct BelowAnswer {
 
 /// The share of events up to a target, plus half the share of the others up to four times as much.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct ApdexAnswer {
+#[schema(as = ApdexAnswer)]
+pub struct ApdexResponse {
     /// The target.
     #[schema(example = 300.0)]
     pub target_ms: f64,
@@ -82,7 +84,8 @@ pub struct ApdexAnswer {
 
 /// How the share `below` stands to an objective.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct SloAnswer {
+#[schema(as = SloAnswer)]
+pub struct SloResponse {
     /// The share that should be below the limit.
     #[schema(example = 0.999)]
     pub objective: f64,
@@ -168,17 +171,17 @@ impl Measures {
     }
 
     /// Reads the name of a figure, which stands in the parameter `parameter`.
-    pub fn figure(&self, parameter: &'static str, name: &str) -> Result<Figure, InvalidParameter> {
-        let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Figure::Quantile);
+    pub fn figure(&self, parameter: &'static str, name: &str) -> Result<Statistic, InvalidParameter> {
+        let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Statistic::Quantile);
         let figure = match name {
-            "count" => Some(Figure::Count),
-            "sum" => Some(Figure::Sum),
-            "average" => Some(Figure::Average),
+            "count" => Some(Statistic::Count),
+            "sum" => Some(Statistic::Sum),
+            "average" => Some(Statistic::Average),
             "min" => quantile(Some(0.0)),
             "median" => quantile(Some(0.5)),
             "max" => quantile(Some(1.0)),
-            "below" => self.below.map(|limit| Figure::Below(limit.0)),
-            "apdex" => self.apdex.map(|target| Figure::Apdex(target.0)),
+            "below" => self.below.map(|limit| Statistic::Below(limit.0)),
+            "apdex" => self.apdex.map(|target| Statistic::Apdex(target.0)),
             _ => quantile(name.strip_prefix('p').and_then(percent)),
         };
         let names =
@@ -189,8 +192,9 @@ impl Measures {
     /// Measures a rollup that is not empty.
     pub fn of(&self, rollup: &Rollup) -> Measured {
         let below = self.below.map(|limit| {
-            let (below, share) = (rollup.below(limit, &self.sketch), Figure::Below(limit.0).of(rollup, &self.sketch));
-            BelowAnswer {
+            let (below, share) =
+                (rollup.below(limit, &self.sketch), Statistic::Below(limit.0).of(rollup, &self.sketch));
+            BelowResponse {
                 limit_ms: limit.as_ms(),
                 count: below.count,
                 count_low: below.low,
@@ -201,31 +205,31 @@ impl Measures {
             }
         });
         let apdex = self.apdex.map(|target| {
-            let Bounded { value, low, high } = Figure::Apdex(target.0).of(rollup, &self.sketch);
-            ApdexAnswer { target_ms: target.as_ms(), value, low, high }
+            let Bounded { value, low, high } = Statistic::Apdex(target.0).of(rollup, &self.sketch);
+            ApdexResponse { target_ms: target.as_ms(), value, low, high }
         });
         let slo =
-            self.slo.zip(below.as_ref()).map(|(objective, below)| SloAnswer::new(objective, below, rollup.count()));
+            self.slo.zip(below.as_ref()).map(|(objective, below)| SloResponse::new(objective, below, rollup.count()));
         Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo }
     }
 
     /// Compares two rollups that are not empty.
     pub fn compare(&self, before: &Rollup, now: &Rollup) -> Comparison {
-        let change = |figure: Figure| Change::new(figure.of(before, &self.sketch), figure.of(now, &self.sketch));
+        let change = |figure: Statistic| Change::new(figure.of(before, &self.sketch), figure.of(now, &self.sketch));
         Comparison {
             before: self.of(before),
-            count: change(Figure::Count),
-            average: change(Figure::Average),
-            median: change(Figure::Quantile(Quantile::MEDIAN)),
-            quantiles: self.quantiles.iter().map(|quantile| change(Figure::Quantile(*quantile))).collect(),
-            below: self.below.map(|limit| change(Figure::Below(limit.0))),
-            apdex: self.apdex.map(|target| change(Figure::Apdex(target.0))),
+            count: change(Statistic::Count),
+            average: change(Statistic::Average),
+            median: change(Statistic::Quantile(Quantile::MEDIAN)),
+            quantiles: self.quantiles.iter().map(|quantile| change(Statistic::Quantile(*quantile))).collect(),
+            below: self.below.map(|limit| change(Statistic::Below(limit.0))),
+            apdex: self.apdex.map(|target| change(Statistic::Apdex(target.0))),
         }
     }
 }
 
-impl SloAnswer {
-    fn new(objective: f64, below: &BelowAnswer, count: u64) -> SloAnswer {
+impl SloResponse {
+    fn new(objective: f64, below: &BelowResponse, count: u64) -> SloResponse {
         // In billionths: as doubles, 1 - 0.999 is not 0.001.
         let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
         let spent = |below: u64| (count - below) as f64 / budget;
@@ -235,7 +239,7 @@ impl SloAnswer {
             () if spent_low > 1.0 => SloState::Missed,
             () => SloState::WithinBounds,
         };
-        SloAnswer { objective, state, budget, spent: spent(below.count), spent_low, spent_high }
+        SloResponse { objective, state, budget, spent: spent(below.count), spent_low, spent_high }
     }
 }
 

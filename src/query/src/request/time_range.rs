@@ -6,7 +6,7 @@
 
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Hour, Quarter, Window, parse_duration};
+use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window, parse_duration};
 use hourmark_model::format::Periods;
 use hourmark_model::zone::Zone;
 use jiff::civil::{Date, DateTime};
@@ -73,8 +73,8 @@ pub struct Times {
     pub to: String,
 }
 
-impl From<&Range<Quarter>> for Times {
-    fn from(period: &Range<Quarter>) -> Times {
+impl From<&Range<QuarterHour>> for Times {
+    fn from(period: &Range<QuarterHour>) -> Times {
         Times { from: period.start.to_string(), to: period.end.to_string() }
     }
 }
@@ -143,7 +143,7 @@ impl TimeRange {
     }
 
     /// The windows that answer it.
-    pub fn period(&self, window: Window) -> Range<Quarter> {
+    pub fn period(&self, window: Window) -> Range<QuarterHour> {
         let (from, to) = self.ends();
         let start =
             if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
@@ -160,7 +160,9 @@ impl TimeRange {
     pub fn last_day(&self) -> Periods {
         let end = Window::Hour.ceil(self.ends().1.min(self.now)).hour().0;
         Periods(
-            (end.saturating_sub(24)..end).map(|hour| Quarter::of(Hour(hour))..Quarter::of(Hour(hour + 1))).collect(),
+            (end.saturating_sub(24)..end)
+                .map(|hour| QuarterHour::of(Hour(hour))..QuarterHour::of(Hour(hour + 1)))
+                .collect(),
         )
     }
 
@@ -186,7 +188,7 @@ impl TimeRange {
                 return Err(InvalidParameter::new("step", why));
             }
             let border = self.next_border(start.start(), step).unwrap_or_else(EventTime::end);
-            let end = window.ceil(border).clamp(Quarter(start.0 + 1), whole.end);
+            let end = window.ceil(border).clamp(QuarterHour(start.0 + 1), whole.end);
             if end.start() > border && cut.is_none() {
                 cut = Some(self.as_cut(window));
             }
@@ -213,7 +215,7 @@ impl TimeRange {
     fn next_border(&self, time: EventTime, step: Step) -> Option<EventTime> {
         let day = self.date(time)?;
         let next = match step {
-            Step::Quarter => return Some(Quarter(Quarter::at(time).0 + 1).start()),
+            Step::Quarter => return Some(QuarterHour(QuarterHour::at(time).0 + 1).start()),
             Step::Hour => return Some(time.hour().end()),
             Step::Day => day.tomorrow(),
             Step::Week => day.nth_weekday(1, jiff::civil::Weekday::Monday),

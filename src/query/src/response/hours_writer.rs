@@ -1,14 +1,14 @@
 //! Serializes a page of hours piece by piece while the hours are read. The largest page has 40 MB and takes a second of a core.
 
-use super::HourAnswer;
-use crate::cache::responses::{SerializedAnswer, write_json};
+use super::HourResponse;
+use crate::cache::responses::{SerializedResponse, write_json};
 use crate::request::hour_cursor;
 use crate::request::time_range::Cut;
 use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, Quantile, SketchConfig};
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The beginning of a serialized [`HoursAnswer`](super::HoursAnswer).
+/// The beginning of a serialized [`HoursResponse`](super::HoursAnswer).
 pub struct HoursWriter {
     app: AppId,
     quantiles: Vec<Quantile>,
@@ -37,13 +37,13 @@ impl HoursWriter {
             self.body.push(b',');
         }
         let rollup = &row.stored.rollup;
-        let answer = HourAnswer::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
+        let answer = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
         write_json(&mut self.body, &answer);
         self.hash();
     }
 
     /// Completes the answer. `next`: the hour that the next page begins with, if there is one.
-    pub fn finish(mut self, next: Option<Hour>) -> SerializedAnswer {
+    pub fn finish(mut self, next: Option<Hour>) -> SerializedResponse {
         self.body.extend_from_slice(br#"],"next":"#);
         write_json(&mut self.body, &next.map(hour_cursor));
         if let Some(cut) = &self.cut {
@@ -52,7 +52,7 @@ impl HoursWriter {
         }
         self.body.push(b'}');
         self.hash();
-        SerializedAnswer::new(self.body, self.hasher.digest128())
+        SerializedResponse::new(self.body, self.hasher.digest128())
     }
 
     fn hash(&mut self) {
@@ -64,7 +64,7 @@ impl HoursWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::response::HoursAnswer;
+    use crate::response::HoursResponse;
     use crate::state::{HourState, Version};
     use hourmark_model::domain::{ResponseTime, Rollup};
     use hourmark_model::format::StoredRollup;
@@ -84,10 +84,10 @@ mod tests {
                 let stored = Arc::new(StoredRollup { revision: 1, rollup: rollup.clone() });
                 page.add(&HourRow { hour: *hour, version, stored });
             }
-            let hours = hours.iter().map(|hour| HourAnswer::new(&app, *hour, version, &rollup, &quantiles, &sketch));
+            let hours = hours.iter().map(|hour| HourResponse::new(&app, *hour, version, &rollup, &quantiles, &sketch));
             let (app_id, hours, next_text) = (app.to_string(), hours.collect(), next.map(hour_cursor));
-            let whole = HoursAnswer { app_id, hours, next: next_text, cut: None, as_of: None };
-            assert_eq!(page.finish(next), SerializedAnswer::of(&whole));
+            let whole = HoursResponse { app_id, hours, next: next_text, cut: None, as_of: None };
+            assert_eq!(page.finish(next), SerializedResponse::of(&whole));
         }
     }
 }

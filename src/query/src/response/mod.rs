@@ -20,7 +20,8 @@ use utoipa::ToSchema;
 
 /// The rollup of one app and hour.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct HourAnswer {
+#[schema(as = HourAnswer)]
+pub struct HourResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
@@ -43,12 +44,13 @@ pub struct HourAnswer {
 
 /// A page of hours.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct HoursAnswer {
+#[schema(as = HoursAnswer)]
+pub struct HoursResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
     /// Hours with events, oldest first.
-    pub hours: Vec<HourAnswer>,
+    pub hours: Vec<HourResponse>,
     /// The `cursor` of the next page, or null after the last.
     #[schema(example = "2026-11-23T20")]
     pub next: Option<String>,
@@ -64,7 +66,8 @@ pub struct HoursAnswer {
 
 /// One rollup of a range of hours.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct SummaryAnswer {
+#[schema(as = SummaryAnswer)]
+pub struct SummaryResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
@@ -122,7 +125,7 @@ pub struct Numbers {
     #[schema(value_type = f64, example = 22705.6)]
     pub sum_ms: Milliseconds,
     /// The quantiles asked for, in that order.
-    pub quantiles: Vec<QuantileAnswer>,
+    pub quantiles: Vec<QuantileResponse>,
     /// How far a quantile may be from the true value, relative to it. With few events quantiles are exact.
     #[schema(example = 0.01)]
     pub relative_accuracy: f64,
@@ -130,7 +133,8 @@ pub struct Numbers {
 
 /// One quantile: the value at rank `q * (count - 1)`, counted from 0 in sorted order, and interpolated between its neighbours.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct QuantileAnswer {
+#[schema(as = QuantileAnswer)]
+pub struct QuantileResponse {
     /// The quantile that was asked for.
     #[schema(minimum = 0, maximum = 1, example = 0.5)]
     pub q: f64,
@@ -158,9 +162,10 @@ pub struct AsOf {
 
 /// A page of apps.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct AppsAnswer {
+#[schema(as = AppsAnswer)]
+pub struct AppsResponse {
     /// In the order of their names' bytes.
-    pub apps: Vec<AppAnswer>,
+    pub apps: Vec<AppResponse>,
     /// The `cursor` of the next page, or null after the last.
     pub next: Option<String>,
     /// How far this node's replicas are; only with `consistency=local`.
@@ -171,7 +176,8 @@ pub struct AppsAnswer {
 
 /// An app that has events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub struct AppAnswer {
+#[schema(as = AppAnswer)]
+pub struct AppResponse {
     /// Its name.
     #[schema(example = "checkout")]
     pub app_id: String,
@@ -183,7 +189,7 @@ pub struct AppAnswer {
     pub last_hour: String,
 }
 
-impl HourAnswer {
+impl HourResponse {
     /// The answer for an hour with events.
     pub fn new(
         app: &AppId,
@@ -192,8 +198,8 @@ impl HourAnswer {
         rollup: &Rollup,
         quantiles: &[Quantile],
         sketch: &SketchConfig,
-    ) -> HourAnswer {
-        HourAnswer {
+    ) -> HourResponse {
+        HourResponse {
             app_id: app.as_str().to_owned(),
             hour: hour.to_string(),
             state: version.state,
@@ -216,7 +222,7 @@ impl Numbers {
             let exact = exact.or_else(|| extremes.into_iter().find(|extreme| extreme.as_ms() == ms));
             exact.map_or(Milliseconds::Near(ms), Milliseconds::from)
         };
-        let quantiles = quantiles.iter().zip(&estimates[1..]).map(|(quantile, estimate)| QuantileAnswer {
+        let quantiles = quantiles.iter().zip(&estimates[1..]).map(|(quantile, estimate)| QuantileResponse {
             q: quantile.value(),
             value_ms: written(estimate.value_ms, estimate.exact),
             low_ms: written(estimate.low_ms, estimate.exact),
@@ -248,9 +254,9 @@ impl AsOf {
     }
 }
 
-impl From<&AppHours> for AppAnswer {
-    fn from(app: &AppHours) -> AppAnswer {
-        AppAnswer {
+impl From<&AppHours> for AppResponse {
+    fn from(app: &AppHours) -> AppResponse {
+        AppResponse {
             app_id: app.app.as_str().to_owned(),
             first_hour: app.first.to_string(),
             last_hour: app.last.to_string(),
@@ -274,7 +280,7 @@ mod tests {
         let app = AppId::new("checkout").unwrap();
         let quantiles = [Quantile::new(1.0).unwrap()];
         let answer =
-            HourAnswer::new(&app, Hour::parse("2026-11-22T20").unwrap(), version, &rollup, &quantiles, &sketch);
+            HourResponse::new(&app, Hour::parse("2026-11-22T20").unwrap(), version, &rollup, &quantiles, &sketch);
         assert_eq!(
             serde_json::to_string(&answer).unwrap(),
             r#"{"app_id":"checkout","hour":"2026-11-22T20:00:00Z","state":"amended","revision":7,"count":4,"late":1,"#

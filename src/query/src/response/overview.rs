@@ -8,7 +8,8 @@ use utoipa::ToSchema;
 
 /// The first apps in an order, and all of them merged.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct TopAnswer {
+#[schema(as = TopAnswer)]
+pub struct TopResponse {
     /// The range that the numbers are of, UTC.
     #[serde(flatten)]
     pub times: Times,
@@ -63,7 +64,8 @@ pub struct TopApp {
 
 /// An app, or several merged, step by step.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub struct SeriesAnswer {
+#[schema(as = SeriesAnswer)]
+pub struct SeriesResponse {
     /// The range that the points are of, UTC.
     #[serde(flatten)]
     pub times: Times,

@@ -1,19 +1,19 @@
 //! What is kept of the pages of a scan. A leader keeps it of each page, so that little is sent, and the node that was asked of all. Pure.
 
-use hourmark_model::domain::{Figure, Rollup, SketchConfig};
+use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 use hourmark_model::format::{AppRollups, Scanned, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
 /// What a question wants of a scan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Keep {
+pub enum Reduction {
     /// Each app, and no totals.
     Apps,
     /// All apps merged.
     Totals,
     /// The totals, and the first apps in an order.
-    Best(Ranking),
+    TopK(Ranking),
 }
 
 /// An order of the apps that have events in a period. Equal ones go by their names.
@@ -22,7 +22,7 @@ pub struct Ranking {
     /// The place of the period.
     pub period: usize,
     /// What they are ordered by; `None` for their names.
-    pub figure: Option<Figure>,
+    pub figure: Option<Statistic>,
     /// Whether by the ratio of the figure to that of the first period. Apps without such a ratio come last.
     pub is_change: bool,
     /// Whether the smallest comes first.
@@ -35,7 +35,7 @@ pub struct Ranking {
 
 /// What was kept.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Gathered {
+pub struct Accumulator {
     /// In the order of the ranking, if there is one.
     pub apps: Vec<AppRollups>,
     /// How many apps there were to keep.
@@ -44,23 +44,23 @@ pub struct Gathered {
     pub totals: Vec<(usize, Rollup)>,
 }
 
-impl Gathered {
+impl Accumulator {
     /// What to keep of a page.
-    pub fn of(Scanned { mut apps, .. }: Scanned, keep: &Keep, sketch: &SketchConfig) -> Gathered {
+    pub fn of(Scanned { mut apps, .. }: Scanned, keep: &Reduction, sketch: &SketchConfig) -> Accumulator {
         let mut totals = Vec::new();
-        if *keep != Keep::Apps {
+        if *keep != Reduction::Apps {
             apps.iter()
                 .flat_map(|app| &app.rollups)
                 .for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
         }
-        if let Keep::Best(ranking) = keep {
+        if let Reduction::TopK(ranking) = keep {
             apps.retain(|app| app.of(ranking.period).is_some_and(|rollup| rollup.count() >= ranking.count_min));
         }
-        Gathered { app_count: apps.len() as u64, apps: keep.of(apps, sketch), totals }
+        Accumulator { app_count: apps.len() as u64, apps: keep.of(apps, sketch), totals }
     }
 
     /// Adds what was kept of other apps.
-    pub fn add(&mut self, other: Gathered, keep: &Keep, sketch: &SketchConfig) {
+    pub fn add(&mut self, other: Accumulator, keep: &Reduction, sketch: &SketchConfig) {
         other.totals.iter().for_each(|(place, rollup)| add_to(&mut self.totals, *place, rollup, sketch));
         self.app_count += other.app_count;
         self.apps.extend(other.apps);
@@ -73,12 +73,12 @@ impl Gathered {
     }
 }
 
-impl Keep {
+impl Reduction {
     fn of(&self, apps: Vec<AppRollups>, sketch: &SketchConfig) -> Vec<AppRollups> {
         match self {
-            Keep::Apps => apps,
-            Keep::Totals => Vec::new(),
-            Keep::Best(ranking) => ranking.first(apps, sketch),
+            Reduction::Apps => apps,
+            Reduction::Totals => Vec::new(),
+            Reduction::TopK(ranking) => ranking.first(apps, sketch),
         }
     }
 }

@@ -11,14 +11,14 @@ use super::error::Error;
 use super::execute::{Query, mismatch};
 use super::request::Consistency;
 use crate::read::led_partitions::Summary;
-use crate::read::message::{Answer, Question, ScanAnswer};
+use crate::read::message::{LeaderRequest, LeaderResponse, ScanResponse};
 use crate::response::AsOf;
-use accumulator::{Gathered, Keep};
+use accumulator::{Accumulator, Reduction};
 use cluster_base::PartitionId;
 use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_auth::Scope;
-use hourmark_model::domain::{AppId, Quarter, Window, slot_of};
+use hourmark_model::domain::{AppId, QuarterHour, Window, slot_of};
 use hourmark_model::format::{AppFilter, Periods, ScanSelection};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -45,11 +45,11 @@ pub struct Scan {
     /// At most [`PERIODS_MAX`].
     pub periods: Periods,
     /// What is wanted of them.
-    pub keep: Keep,
+    pub keep: Reduction,
 }
 
 /// What was kept of a page, and how far this node's replica was if that was read.
-pub type Page = (Gathered, Option<AsOf>);
+pub type Page = (Accumulator, Option<AsOf>);
 
 /// The filters for the apps of a key (`None`: all) whose names begin with `prefix` and have `part` in them.
 pub fn filters(scope: Option<&Scope>, prefix: &str, part: &str) -> Vec<AppFilter> {
@@ -61,11 +61,11 @@ pub fn filters(scope: Option<&Scope>, prefix: &str, part: &str) -> Vec<AppFilter
 
 impl Query {
     /// What a scan keeps of all its pages. `as_of` has the oldest state of each partition that was read at this node.
-    pub async fn gather(&self, scan: Scan, consistency: &Consistency) -> Result<(Gathered, Vec<AsOf>), Error> {
+    pub async fn gather(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
         let (keep, begin) = (scan.keep.clone(), Instant::now());
         let mut pages = self.pages(scan, consistency).await?;
         let _permit = self.range_limit().acquire(consistency, Instant::now() + self.settings().read_timeout).await?;
-        let (mut all, mut as_of) = (Gathered::default(), BTreeMap::new());
+        let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
         let too_long = |_| {
             let seconds = GATHER_TIME_MAX.as_secs();
             Error::Unavailable(format!(
@@ -131,17 +131,17 @@ impl Query {
     pub async fn summary(
         &self,
         app: &AppId,
-        period: Range<Quarter>,
+        period: Range<QuarterHour>,
         consistency: &Consistency,
     ) -> Result<(Summary, bool, Option<AsOf>), Error> {
         let first = period.start.next_hour();
         let hours = first..period.end.hour().max(first);
-        let head = period.start..Quarter::of(hours.start).min(period.end);
-        let ends = [head, Quarter::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
+        let head = period.start..QuarterHour::of(hours.start).min(period.end);
+        let ends = [head, QuarterHour::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
         let periods = Periods(ends.collect());
         let (mut summary, is_known, as_of) = self.summary_of_hours(app, hours, consistency).await?;
         if !periods.0.is_empty() {
-            let scan = Scan { apps: vec![AppFilter::named(app)], periods, keep: Keep::Totals };
+            let scan = Scan { apps: vec![AppFilter::named(app)], periods, keep: Reduction::Totals };
             let (ends, _) = Box::pin(self.gather(scan, consistency)).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(1, rollup, &self.settings().sketch));
         }
@@ -164,18 +164,18 @@ impl Query {
         &self,
         partition: PartitionId,
         selection: &ScanSelection,
-        keep: &Keep,
+        keep: &Reduction,
         is_local: bool,
     ) -> Result<(Page, Option<AppId>), Error> {
         let (page, through, is_undivided) = if is_local {
             let stored = self.stored().scan(partition, selection).await?;
             let (through, is_undivided) = (stored.scanned.through.clone(), stored.scanned.is_undivided);
-            let gathered = Gathered::of(stored.scanned, keep, &self.settings().sketch);
+            let gathered = Accumulator::of(stored.scanned, keep, &self.settings().sketch);
             ((gathered, Some(AsOf::new(partition, &stored.at))), through, is_undivided)
         } else {
-            let question = Question::Scan(selection.clone(), keep.clone());
+            let question = LeaderRequest::Scan(selection.clone(), keep.clone());
             let answer = self.ask_leader(partition, question, Instant::now() + self.settings().read_timeout).await?;
-            let Answer::Scan(ScanAnswer { kept, through, is_undivided }) = answer else {
+            let LeaderResponse::Scan(ScanResponse { kept, through, is_undivided }) = answer else {
                 return Err(mismatch(&answer));
             };
             ((kept.decode().map_err(|error| Error::Failed(error.to_string()))?, None), through, is_undivided)

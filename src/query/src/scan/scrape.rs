@@ -3,9 +3,9 @@
 use crate::execute::Query;
 use crate::promql::exposition;
 use crate::request::Consistency;
-use crate::scan::accumulator::{Keep, Ranking};
+use crate::scan::accumulator::{Ranking, Reduction};
 use crate::scan::{Scan, filters};
-use hourmark_model::domain::{EventTime, Figure, Window};
+use hourmark_model::domain::{EventTime, Statistic, Window};
 use hourmark_model::format::Periods;
 use std::time::Duration;
 
@@ -19,10 +19,10 @@ impl Query {
         let now = self.conditions().now();
         let busiest = |window: Window| {
             let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
-            let figure = Some(Figure::Count);
+            let figure = Some(Statistic::Count);
             let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
             let (apps, periods) = (filters(None, prefix, ""), Periods(vec![running]));
-            self.gather(Scan { apps, periods, keep: Keep::Best(ranking) }, &Consistency::Linearizable)
+            self.gather(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
         };
         let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
         let up = |value| gauge("hourmark_apps_up", "Whether the figures of apps could be read.", value);

@@ -39,7 +39,7 @@ pub enum Date {
 
 /// A time as it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Spelled {
+pub struct DateTimeParts {
     pub date: Date,
     pub ms_of_day: i64,
     /// What follows the time of day, in lower case.
@@ -66,7 +66,7 @@ impl Date {
 }
 
 /// Takes a time apart; `None` if it is no date with a time of day.
-pub fn spelled(text: &str) -> Option<Spelled> {
+pub fn spelled(text: &str) -> Option<DateTimeParts> {
     let text = with_separators(text.to_lowercase());
     let (before, rest) = text.split_at(start_of_clock(text.as_bytes())?);
     let (mut ms_of_day, rest) = clock(rest)?;
@@ -81,7 +81,7 @@ pub fn spelled(text: &str) -> Option<Spelled> {
     let (zone, last) = rest.rsplit_once(' ').unwrap_or(("", rest));
     let is_year = last.len() == 4 && last.bytes().all(|byte| byte.is_ascii_digit());
     let (date, zone) = if is_year { (date(&format!("{before} {last}"))?, zone) } else { (date(before)?, rest) };
-    Some(Spelled { date, ms_of_day, zone: zone.trim().to_owned() })
+    Some(DateTimeParts { date, ms_of_day, zone: zone.trim().to_owned() })
 }
 
 /// `20261222t201503z` with the separators that ISO 8601 lets it do without; any other text as it is.

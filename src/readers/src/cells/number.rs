@@ -18,12 +18,12 @@ pub enum Marks {
 
 /// Why a text is no response time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum NumberError {
     NoNumber,
     /// Its mark may be a decimal one, or group thousands.
-    Mark,
+    AmbiguousDecimalMark,
     NoUnit,
-    Breaks(Reason),
+    Invalid(Reason),
 }
 
 /// Blanks and apostrophes, which never stand before a fraction.
@@ -31,7 +31,7 @@ const GROUPING: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '\u{20
 
 /// Reads a response time. `unit`: that of a number that names none.
 #[inline]
-pub fn response_time(text: &[u8], unit: Option<Unit>, marks: Marks) -> Result<ResponseTime, Doubt> {
+pub fn response_time(text: &[u8], unit: Option<Unit>, marks: Marks) -> Result<ResponseTime, NumberError> {
     match unit.and_then(|unit| quick(text, unit, marks)) {
         Some(value) => Ok(ResponseTime(value)),
         None => spelled(&crate::stages::encoding::text(text), unit, marks).map(ResponseTime),
@@ -69,11 +69,11 @@ fn is_decimal(mark: char, marks: Marks) -> Option<bool> {
     }
 }
 
-fn spelled(text: &str, unit: Option<Unit>, marks: Marks) -> Result<u64, Doubt> {
-    let (number, named) = without_unit(text).ok_or(Doubt::NoNumber)?;
+fn spelled(text: &str, unit: Option<Unit>, marks: Marks) -> Result<u64, NumberError> {
+    let (number, named) = without_unit(text).ok_or(NumberError::NoNumber)?;
     let Plain { digits, exponent } = plain(number, marks)?;
-    let to_ms = i64::from(named.or(unit).ok_or(Doubt::NoUnit)?.exponent()) - 6;
-    nanoseconds(&format!("{digits}e{}", i64::from(exponent) + to_ms)).map_err(Doubt::Breaks)
+    let to_ms = i64::from(named.or(unit).ok_or(NumberError::NoUnit)?.exponent()) - 6;
+    nanoseconds(&format!("{digits}e{}", i64::from(exponent) + to_ms)).map_err(NumberError::Invalid)
 }
 
 /// The number of a text, and the unit after it; `None` if other letters follow.
@@ -93,18 +93,22 @@ pub struct Plain {
 }
 
 /// Takes the grouping out of a number, and makes its decimal mark a point.
-pub fn plain(text: &str, marks: Marks) -> Result<Plain, Doubt> {
+pub fn plain(text: &str, marks: Marks) -> Result<Plain, NumberError> {
     let (sign, unsigned) = match text.strip_prefix(['-', '\u{2212}']) {
         Some(unsigned) => ("-", unsigned),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
     };
     let (number, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, Some(exponent.parse().map_err(|_| Doubt::NoNumber)?)),
+        Some((number, exponent)) => (number, Some(exponent.parse().map_err(|_| NumberError::NoNumber)?)),
         None => (unsigned, None),
     };
     let (whole, fraction) = match decimal_mark(number) {
         Mark::None => (number, ""),
-        Mark::Either(_, mark) if exponent.is_none() && !is_decimal(mark, marks).ok_or(Doubt::Mark)? => (number, ""),
+        Mark::Either(_, mark)
+            if exponent.is_none() && !is_decimal(mark, marks).ok_or(NumberError::AmbiguousDecimalMark)? =>
+        {
+            (number, "")
+        }
         Mark::At(at, _) | Mark::Either(at, _) => (&number[..at], &number[at + 1..]),
     };
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -116,7 +120,7 @@ pub fn plain(text: &str, marks: Marks) -> Result<Plain, Doubt> {
         || !is_digits(fraction)
         || whole.len() + fraction.len() == 0
     {
-        return Err(Doubt::NoNumber);
+        return Err(NumberError::NoNumber);
     }
     Ok(Plain { digits: format!("{sign}0{whole}.{fraction}"), exponent: exponent.unwrap_or(0) })
 }
@@ -159,7 +163,7 @@ mod tests {
     const POINT: Marks = Marks::Known(DecimalMark::Point);
     const COMMA: Marks = Marks::Known(DecimalMark::Comma);
 
-    fn ms(text: &str, marks: Marks) -> Result<f64, Doubt> {
+    fn ms(text: &str, marks: Marks) -> Result<f64, NumberError> {
         response_time(text.as_bytes(), Some(Unit::Milliseconds), marks).map(ResponseTime::as_ms)
     }
 
@@ -188,18 +192,21 @@ mod tests {
     #[test]
     fn three_digits_after_a_mark_go_by_what_is_known() {
         let read = |text| [POINT, COMMA, Marks::PointAssumed, Marks::Unknown].map(|marks| ms(text, marks));
-        assert_eq!(read("1.234"), [Ok(1.234), Ok(1234.0), Ok(1.234), Err(Doubt::Mark)]);
-        assert_eq!(read("1,234"), [Ok(1234.0), Ok(1.234), Err(Doubt::Mark), Err(Doubt::Mark)]);
+        assert_eq!(read("1.234"), [Ok(1.234), Ok(1234.0), Ok(1.234), Err(NumberError::AmbiguousDecimalMark)]);
+        assert_eq!(
+            read("1,234"),
+            [Ok(1234.0), Ok(1.234), Err(NumberError::AmbiguousDecimalMark), Err(NumberError::AmbiguousDecimalMark)]
+        );
     }
 
     #[test]
     fn what_is_no_response_time_is_refused() {
         for text in ["", "-", ".", "NaN", "n/a", "1,2,3", "12 34", "5 min", "12%", "1e", "0x1F", "0.1, 0.2", "#####"] {
-            assert_eq!(ms(text, POINT), Err(Doubt::NoNumber), "{text}");
+            assert_eq!(ms(text, POINT), Err(NumberError::NoNumber), "{text}");
         }
-        assert_eq!(ms("-1", POINT), Err(Doubt::Breaks(Reason::Negative)));
-        assert_eq!(ms("1e12", POINT), Err(Doubt::Breaks(Reason::ResponseTimeOutOfRange)));
-        assert_eq!(response_time(b"5", None, POINT), Err(Doubt::NoUnit));
+        assert_eq!(ms("-1", POINT), Err(NumberError::Invalid(Reason::Negative)));
+        assert_eq!(ms("1e12", POINT), Err(NumberError::Invalid(Reason::ResponseTimeOutOfRange)));
+        assert_eq!(response_time(b"5", None, POINT), Err(NumberError::NoUnit));
     }
 
     proptest! {

@@ -1,10 +1,12 @@
 //! Makes an event's time and response time of the cells that a layout has found, or says why they are none.
 
 use super::date;
+use super::number::NumberError;
 use super::number::{self, Marks};
-use super::time::{self, LastDay, Times};
+use super::time::TimeError;
+use super::time::{LastDay, Times};
 use crate::detect::columns::Choice;
-use crate::mapping::{DecimalMark, Mapping, Unit, Voice};
+use crate::mapping::{DecimalMark, Mapping, OptionStyle, Unit};
 use crate::stages::encoding::text;
 use crate::{Field, Reason};
 use hourmark_model::domain::{EventTime, ResponseTime};
@@ -25,14 +27,14 @@ pub const KIND: usize = 4;
 
 /// Why a record is no event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Flaw {
+pub struct RowError {
     pub reason: Reason,
     pub message: String,
 }
 
-impl Flaw {
-    pub fn new(reason: Reason, message: impl Into<String>) -> Flaw {
-        Flaw { reason, message: message.into() }
+impl RowError {
+    pub fn new(reason: Reason, message: impl Into<String>) -> RowError {
+        RowError { reason, message: message.into() }
     }
 }
 
@@ -55,7 +57,7 @@ pub struct Rules {
     pub times: Times,
     pub marks: Marks,
     unit: Option<Unit>,
-    voice: Voice,
+    voice: OptionStyle,
 }
 
 impl Rules {
@@ -93,48 +95,48 @@ impl Rules {
 
     /// The time and the response time of a record.
     #[inline]
-    pub fn read(&self, cells: &Cells<'_>, last_day: &mut LastDay) -> Result<(EventTime, ResponseTime), Flaw> {
+    pub fn read(&self, cells: &Cells<'_>, last_day: &mut LastDay) -> Result<(EventTime, ResponseTime), RowError> {
         let time = match cells[CLOCK].is_empty() {
             true => self.times.read(&cells[TIME], last_day),
             false => self.times.read(&time_of(cells), last_day),
         };
-        let time = time.map_err(|doubt| self.time_flaw(cells, doubt))?;
+        let time = time.map_err(|error| self.time_error(cells, error))?;
         let value = number::response_time(&cells[VALUE], self.unit, self.marks);
-        Ok((time, value.map_err(|doubt| self.value_flaw(&cells[VALUE], doubt))?))
+        Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error))?))
     }
 
     #[cold]
-    fn time_flaw(&self, cells: &Cells<'_>, doubt: time::Doubt) -> Flaw {
+    fn time_error(&self, cells: &Cells<'_>, error: TimeError) -> RowError {
         match cells[TIME].is_empty() {
             true => self.missing(Field::Timestamp, TIME),
-            false => time_flaw(&self.names[TIME], &text(&time_of(cells)), doubt, self.voice),
+            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.voice),
         }
     }
 
     #[cold]
-    fn value_flaw(&self, cell: &[u8], doubt: number::Doubt) -> Flaw {
-        let (reason, why) = match doubt {
+    fn value_error(&self, cell: &[u8], error: NumberError) -> RowError {
+        let (reason, why) = match error {
             _ if cell.is_empty() => return self.missing(Field::ResponseTime, VALUE),
-            number::Doubt::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
-            number::Doubt::Mark => {
+            NumberError::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
+            NumberError::AmbiguousDecimalMark => {
                 let option = self.voice.option("decimal", "point|comma");
                 (
                     Reason::BadResponseTime,
                     format!("may have a decimal mark or one for thousands: say which with {option}"),
                 )
             }
-            number::Doubt::NoUnit => {
+            NumberError::NoUnit => {
                 (Reason::BadResponseTime, format!("has no unit: give {}", self.voice.option("unit", "s|ms|us|ns")))
             }
-            number::Doubt::Breaks(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
-            number::Doubt::Breaks(reason) => (reason, "is more than 1e11 ms".to_owned()),
+            NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
+            NumberError::Invalid(reason) => (reason, "is more than 1e11 ms".to_owned()),
         };
-        Flaw::new(reason, format!("{} {} {why}", self.names[VALUE], shown(&text(cell))))
+        RowError::new(reason, format!("{} {} {why}", self.names[VALUE], shown(&text(cell))))
     }
 
     /// The refusal of a record without a field.
-    pub fn missing(&self, field: Field, place: usize) -> Flaw {
-        Flaw::new(Reason::MissingField(field), format!("{} is missing or empty", self.names[place]))
+    pub fn missing(&self, field: Field, place: usize) -> RowError {
+        RowError::new(Reason::MissingField(field), format!("{} is missing or empty", self.names[place]))
     }
 
     /// Where the parts of events come from, in words.
@@ -169,55 +171,56 @@ fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<
     Some(items.all(|item| item == first).then_some(first))
 }
 
-fn time_flaw(name: &str, time: &str, doubt: time::Doubt, voice: Voice) -> Flaw {
-    use time::Doubt;
+fn time_error(name: &str, time: &str, error: TimeError, voice: OptionStyle) -> RowError {
     let write = "write it like 2026-11-22T20:15:03Z";
-    let (reason, why) = match doubt {
-        Doubt::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
-        Doubt::OutOfRange => (Reason::TimestampOutOfRange, "is not within the years 1970 to 2261".to_owned()),
-        Doubt::Small => (
+    let (reason, why) = match error {
+        TimeError::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
+        TimeError::OutOfRange => (Reason::TimestampOutOfRange, "is not within the years 1970 to 2261".to_owned()),
+        TimeError::TooSmall => (
             Reason::AmbiguousTimestamp,
             format!("may be seconds or milliseconds since 1970, both before 1974, or a spreadsheet's days: {write}"),
         ),
-        Doubt::Between => {
+        TimeError::AmbiguousUnit => {
             let digits = time.bytes().take_while(u8::is_ascii_digit).count();
             let (large, small) =
                 if digits < 16 { ("milliseconds", "microseconds") } else { ("microseconds", "nanoseconds") };
             (Reason::TimestampOutOfRange, format!("may be {large} after 2261 or {small} before 1974: {write}"))
         }
-        Doubt::Digits => {
+        TimeError::AmbiguousDigits => {
             (Reason::AmbiguousTimestamp, format!("may be milliseconds in 1976 or a date without separators: {write}"))
         }
-        Doubt::Rounded => (
+        TimeError::Rounded => (
             Reason::BadTimestamp,
             "has lost its last digits, as in a spreadsheet: save the column as whole numbers, or send the original"
                 .to_owned(),
         ),
-        Doubt::NoZone => {
+        TimeError::NoZone => {
             let option = voice.option("timezone", "UTC");
             (Reason::BadTimestamp, format!("has no zone: give it, such as {option}, Europe/Berlin or +01:00"))
         }
-        Doubt::ZoneName => {
+        TimeError::AmbiguousZone => {
             let option = voice.option("timezone", "America/Chicago");
             (Reason::BadTimestamp, format!("has letters for its zone: give a zone that uses them, such as {option}"))
         }
-        Doubt::Order => {
+        TimeError::AmbiguousDateOrder => {
             let option = voice.option("date-order", "dmy|mdy");
             (Reason::AmbiguousTimestamp, format!("may begin with the day or with the month: say which with {option}"))
         }
-        Doubt::Twice => (
+        TimeError::AmbiguousDst => (
             Reason::AmbiguousTimestamp,
             "may be summer time or winter time, as clocks were put back: add its offset".to_owned(),
         ),
-        Doubt::Skipped => (Reason::BadTimestamp, "never was in this zone, as clocks were put forward".to_owned()),
+        TimeError::SkippedByDst => {
+            (Reason::BadTimestamp, "never was in this zone, as clocks were put forward".to_owned())
+        }
     };
-    Flaw::new(reason, format!("{name} {} {why}", shown(time)))
+    RowError::new(reason, format!("{name} {} {why}", shown(time)))
 }
 
 /// Says more about the `timestamp` of a usual line that was refused, where there is more to say than the rule.
 pub fn explain_time(time: &str) -> Option<String> {
     match Times::default().read(time.as_bytes(), &mut None) {
-        Ok(_) | Err(time::Doubt::NoTime | time::Doubt::OutOfRange) => None,
-        Err(doubt) => Some(time_flaw("timestamp", time, doubt, Voice::Both).message),
+        Ok(_) | Err(TimeError::NoTime | TimeError::OutOfRange) => None,
+        Err(error) => Some(time_error("timestamp", time, error, OptionStyle::Both).message),
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a time from a cell: a number since 1970, or a date with a time of day, with its own zone or the user's.
 
-use super::date::{self, Date, Spelled};
+use super::date::{self, Date, DateTimeParts};
 use super::number::{self, Marks, Plain};
 use crate::Reason;
 use crate::mapping::DateOrder;
@@ -17,26 +17,26 @@ const TEXT_BYTES_MAX: usize = 100;
 
 /// Why a text is no time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum TimeError {
     NoTime,
     OutOfRange,
     /// A number that is too small to show its unit.
-    Small,
+    TooSmall,
     /// A number between the ranges of two units.
-    Between,
+    AmbiguousUnit,
     /// Twelve digits that are milliseconds, or a date without separators.
-    Digits,
+    AmbiguousDigits,
     /// A spreadsheet has cut digits off, as in 1.79797E+12.
     Rounded,
     NoZone,
     /// Letters such as CST, which several zones use.
-    ZoneName,
+    AmbiguousZone,
     /// Day and month may be in either order.
-    Order,
+    AmbiguousDateOrder,
     /// The clocks of the zone were put back, and showed this time twice.
-    Twice,
+    AmbiguousDst,
     /// The clocks of the zone were put forward over this time.
-    Skipped,
+    SkippedByDst,
 }
 
 /// Reads the times of one input.
@@ -54,7 +54,7 @@ pub type LastDay = Option<([u8; 10], i64)>;
 impl Times {
     /// Reads a time.
     #[inline]
-    pub fn read(&self, text: &[u8], last_day: &mut LastDay) -> Result<EventTime, Doubt> {
+    pub fn read(&self, text: &[u8], last_day: &mut LastDay) -> Result<EventTime, TimeError> {
         let ms = match iso(text, last_day) {
             Some((local, b"Z")) => local,
             Some((local, b"")) => self.in_zone(local, "")?,
@@ -68,12 +68,12 @@ impl Times {
         };
         /// [`EventTime::end`], without the calendar.
         const END_MS: u64 = 9_214_646_400_000;
-        u64::try_from(ms).ok().filter(|ms| *ms < END_MS).map(EventTime).ok_or(Doubt::OutOfRange)
+        u64::try_from(ms).ok().filter(|ms| *ms < END_MS).map(EventTime).ok_or(TimeError::OutOfRange)
     }
 
-    fn spelled(&self, text: &[u8]) -> Result<i64, Doubt> {
+    fn spelled(&self, text: &[u8]) -> Result<i64, TimeError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(Doubt::NoTime);
+            return Err(TimeError::NoTime);
         }
         if let Some((seconds, ms)) = parse_rfc3339(text) {
             return Ok(seconds * 1000 + ms.cast_signed());
@@ -84,7 +84,7 @@ impl Times {
         if let Ok(number) = number::plain(text.trim(), Marks::PointAssumed) {
             return self.since_1970(&number);
         }
-        let Spelled { date, ms_of_day, zone } = date::spelled(text).ok_or(Doubt::NoTime)?;
+        let DateTimeParts { date, ms_of_day, zone } = date::spelled(text).ok_or(TimeError::NoTime)?;
         let local = self.days(date)? * MS_PER_DAY + ms_of_day;
         // Go writes `+0100 CET`, Java `+01:00[Europe/Paris]`, JavaScript `GMT+0100 (Central European Time)`.
         let first = zone.split([' ', '[', '(']).next().unwrap_or_default();
@@ -94,53 +94,57 @@ impl Times {
             None if zone.len() <= 5 && zone.bytes().all(|byte| byte.is_ascii_alphabetic()) => {
                 self.in_zone(local, &zone)
             }
-            None => Err(Doubt::NoTime),
+            None => Err(TimeError::NoTime),
         }
     }
 
-    fn since_1970(&self, Plain { digits, exponent }: &Plain) -> Result<i64, Doubt> {
+    fn since_1970(&self, Plain { digits, exponent }: &Plain) -> Result<i64, TimeError> {
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
         let whole = whole.trim_start_matches('0');
         // Ten digits tell the second, whatever the unit is.
         if self.may_be_rounded && *exponent >= 9 && whole.len() + fraction.len() < 10 {
-            return Err(Doubt::Rounded);
+            return Err(TimeError::Rounded);
         }
         let is_date = |text: &str| date::spelled(&format!("{}t{}00", &text[..8], &text[8..])).is_some_and(is_real);
         if *exponent == 0 && whole.len() == 12 && whole.starts_with("20") && is_date(whole) {
-            return Err(Doubt::Digits);
+            return Err(TimeError::AmbiguousDigits);
         }
         match epoch_ms(&format!("{digits}e{exponent}")) {
             Ok(ms) => Ok(ms.cast_signed()),
-            Err(Reason::AmbiguousTimestamp) => Err(Doubt::Small),
+            Err(Reason::AmbiguousTimestamp) => Err(TimeError::TooSmall),
             Err(_) if *exponent == 0 && (13..=17).contains(&whole.len()) && !whole.starts_with('-') => {
-                Err(Doubt::Between)
+                Err(TimeError::AmbiguousUnit)
             }
-            Err(_) => Err(Doubt::OutOfRange),
+            Err(_) => Err(TimeError::OutOfRange),
         }
     }
 
-    fn days(&self, date: Date) -> Result<i64, Doubt> {
+    fn days(&self, date: Date) -> Result<i64, TimeError> {
         let days = match date {
             Date::Known { year, month, day } => date::days(year, month, day),
             Date::Open { first, second, year, is_short, .. } => match self.order.or(date.shown_order()) {
                 Some(DateOrder::DayFirst) => date::days(year, second, first),
                 Some(DateOrder::MonthFirst) => date::days(year, first, second),
                 None if first == second && !is_short => date::days(year, first, second),
-                None => return Err(Doubt::Order),
+                None => return Err(TimeError::AmbiguousDateOrder),
             },
         };
-        days.ok_or(Doubt::NoTime)
+        days.ok_or(TimeError::NoTime)
     }
 
     /// The moment at which the clocks of the user's zone showed `local`. `letters`: the abbreviation beside the time, if any.
-    fn in_zone(&self, local: i64, letters: &str) -> Result<i64, Doubt> {
-        let zone = &self.zone.as_ref().ok_or(if letters.is_empty() { Doubt::NoZone } else { Doubt::ZoneName })?.rules;
+    fn in_zone(&self, local: i64, letters: &str) -> Result<i64, TimeError> {
+        let zone = &self
+            .zone
+            .as_ref()
+            .ok_or(if letters.is_empty() { TimeError::NoZone } else { TimeError::AmbiguousZone })?
+            .rules;
         let moment = |offset: Offset| local - i64::from(offset.seconds()) * 1000;
-        let shown = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(local).map_err(|_| Doubt::OutOfRange)?);
+        let shown = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(local).map_err(|_| TimeError::OutOfRange)?);
         let offsets = match zone.to_ambiguous_timestamp(shown).offset() {
             AmbiguousOffset::Unambiguous { offset } if letters.is_empty() => return Ok(moment(offset)),
-            AmbiguousOffset::Fold { .. } if letters.is_empty() => return Err(Doubt::Twice),
-            AmbiguousOffset::Gap { .. } => return Err(Doubt::Skipped),
+            AmbiguousOffset::Fold { .. } if letters.is_empty() => return Err(TimeError::AmbiguousDst),
+            AmbiguousOffset::Gap { .. } => return Err(TimeError::SkippedByDst),
             AmbiguousOffset::Unambiguous { offset } => [offset, offset],
             AmbiguousOffset::Fold { before, after } => [before, after],
         };
@@ -148,18 +152,18 @@ impl Times {
             Timestamp::from_millisecond(*ms)
                 .is_ok_and(|at| zone.to_offset_info(at).abbreviation().eq_ignore_ascii_case(letters))
         };
-        offsets.into_iter().map(moment).find(is_called_so).ok_or(Doubt::ZoneName)
+        offsets.into_iter().map(moment).find(is_called_so).ok_or(TimeError::AmbiguousZone)
     }
 }
 
-fn is_real(time: Spelled) -> bool {
+fn is_real(time: DateTimeParts) -> bool {
     matches!(time.date, Date::Known { year, month, day } if date::days(year, month, day).is_some())
 }
 
 /// Whether a text is a time, be it one that needs an option. Small numbers are more likely something else.
 pub fn looks_like_time(text: &str) -> bool {
     let read = Times { may_be_rounded: true, ..Times::default() }.read(text.as_bytes(), &mut None);
-    !matches!(read, Err(Doubt::NoTime | Doubt::Small | Doubt::OutOfRange) | Ok(EventTime(0)))
+    !matches!(read, Err(TimeError::NoTime | TimeError::TooSmall | TimeError::OutOfRange) | Ok(EventTime(0)))
 }
 
 /// Reads `YYYY-MM-DD hh:mm:ss[.fraction]`. Returns milliseconds as if it were UTC, and the rest.
@@ -200,7 +204,7 @@ fn thirteen_digits(text: &[u8]) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn read(text: &str, zone: &str, order: &str) -> Result<String, Doubt> {
+    fn read(text: &str, zone: &str, order: &str) -> Result<String, TimeError> {
         let times = Times { zone: zone.parse().ok(), order: order.parse().ok(), may_be_rounded: true };
         times.read(text.as_bytes(), &mut None).map(|time| time.to_string())
     }
@@ -241,27 +245,27 @@ mod tests {
 
     #[test]
     fn what_could_be_two_things_is_neither() {
-        for (text, doubt) in [
-            ("2026-12-22 20:15:03", Doubt::NoZone),
-            ("2026-12-22 20:15:03 CST", Doubt::ZoneName),
-            ("01/02/2026 20:15:03Z", Doubt::Order),
-            ("22/12/26 20:15:03Z", Doubt::Order),
-            ("46378.84", Doubt::Small),
-            ("20261222", Doubt::Small),
-            ("202612222015", Doubt::Digits),
-            ("20261222201503", Doubt::Between),
-            ("1.79797E+12", Doubt::Rounded),
-            ("2262-01-01T00:00:00Z", Doubt::OutOfRange),
-            ("2026-12-22", Doubt::NoTime),
-            ("15:03.1", Doubt::NoTime),
-            ("2026-02-30 20:15:03Z", Doubt::NoTime),
-            ("2026-12-22 20:15:03 PM Z", Doubt::NoTime),
+        for (text, error) in [
+            ("2026-12-22 20:15:03", TimeError::NoZone),
+            ("2026-12-22 20:15:03 CST", TimeError::AmbiguousZone),
+            ("01/02/2026 20:15:03Z", TimeError::AmbiguousDateOrder),
+            ("22/12/26 20:15:03Z", TimeError::AmbiguousDateOrder),
+            ("46378.84", TimeError::TooSmall),
+            ("20261222", TimeError::TooSmall),
+            ("202612222015", TimeError::AmbiguousDigits),
+            ("20261222201503", TimeError::AmbiguousUnit),
+            ("1.79797E+12", TimeError::Rounded),
+            ("2262-01-01T00:00:00Z", TimeError::OutOfRange),
+            ("2026-12-22", TimeError::NoTime),
+            ("15:03.1", TimeError::NoTime),
+            ("2026-02-30 20:15:03Z", TimeError::NoTime),
+            ("2026-12-22 20:15:03 PM Z", TimeError::NoTime),
         ] {
-            assert_eq!(read(text, "", ""), Err(doubt), "{text}");
+            assert_eq!(read(text, "", ""), Err(error), "{text}");
         }
         assert_eq!(read("01/02/2026 20:15", "+01:00", "dmy").as_deref(), Ok("2026-02-01T19:15:00.000Z"));
         assert_eq!(read("01/02/2026 20:15", " 01:00", "mdy").as_deref(), Ok("2026-01-02T19:15:00.000Z"));
-        assert_eq!(read("22/12/2026 20:15Z", "", "mdy"), Err(Doubt::NoTime));
+        assert_eq!(read("22/12/2026 20:15Z", "", "mdy"), Err(TimeError::NoTime));
     }
 
     #[test]
@@ -273,9 +277,9 @@ mod tests {
         let read = |text: &str| times.read(text.as_bytes(), &mut None).map(|time| time.to_string());
         assert_eq!(read("2026-07-01 12:00:00").as_deref(), Ok("2026-07-01T10:00:00.000Z"));
         assert_eq!(read("2026-12-01 12:00:00").as_deref(), Ok("2026-12-01T11:00:00.000Z"));
-        assert_eq!(read("2026-10-25 02:30:00"), Err(Doubt::Twice));
+        assert_eq!(read("2026-10-25 02:30:00"), Err(TimeError::AmbiguousDst));
         assert_eq!(read("2026-10-25 02:30:00 CET").as_deref(), Ok("2026-10-25T01:30:00.000Z"));
-        assert_eq!(read("2026-03-29 02:30:00"), Err(Doubt::Skipped));
-        assert_eq!(read("2026-07-01 12:00:00 EST"), Err(Doubt::ZoneName));
+        assert_eq!(read("2026-03-29 02:30:00"), Err(TimeError::SkippedByDst));
+        assert_eq!(read("2026-07-01 12:00:00 EST"), Err(TimeError::AmbiguousZone));
     }
 }

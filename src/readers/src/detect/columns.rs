@@ -44,7 +44,7 @@ pub struct Choice {
 }
 
 /// What people call an input, and why its fields cannot be chosen.
-pub type Unclear = (&'static str, String);
+pub type AmbiguousColumns = (&'static str, String);
 
 /// The known tool that has these fields.
 pub fn tool_of(columns: &[Column]) -> Option<&'static Tool<'static>> {

@@ -17,7 +17,7 @@ use crate::stages::encoding::{CarriageReturns, Utf16, text};
 use crate::stages::json_values::JsonValues;
 use crate::stages::{Stage, Staged};
 use crate::syntax::BYTE_ORDER_MARK;
-use columns::{Choice, Unclear, choose, tool_of};
+use columns::{AmbiguousColumns, Choice, choose, tool_of};
 use hourmark_model::domain::TimeLimits;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
@@ -36,20 +36,20 @@ const FEW: usize = 20;
 /// Why an input is not read: what it seems to be, and what to do.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
-pub struct Unread {
+pub struct DetectError {
     /// Begins with "it", in lower case.
     pub message: String,
     /// How it would be read if its later lines were worth trying; `None` if nothing of it is known.
     pub plan: Option<Box<Plan>>,
 }
 
-impl Unread {
-    fn new(what: &str) -> Unread {
-        Unread { message: format!("it seems to be {what}"), plan: None }
+impl DetectError {
+    fn new(what: &str) -> DetectError {
+        DetectError { message: format!("it seems to be {what}"), plan: None }
     }
 
-    fn unclear((name, why): Unclear) -> Unread {
-        Unread::new(&format!("{name}, but {why}"))
+    fn unclear((name, why): AmbiguousColumns) -> DetectError {
+        DetectError::new(&format!("{name}, but {why}"))
     }
 }
 
@@ -149,26 +149,26 @@ struct Head<'a> {
 }
 
 /// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
-pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, Unread> {
+pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
     if gatling::is_binary(head) {
         return Head::new(head, is_whole, mapping).after(Step::GatlingRecords)?.objects("Gatling");
     }
     if let Some(what) = stranger::by_magic(head) {
-        return Err(Unread::new(what));
+        return Err(DetectError::new(what));
     }
     let mut head = Head::new(head, is_whole, mapping).decoded()?;
     if CarriageReturns::end_lines_of(&head.bytes) {
         head = head.after(Step::CarriageReturns)?;
     }
     head.text().map_err(|unread| match stranger::by_words(&head.bytes) {
-        Some(what) if unread.plan.is_none() => Unread::new(what),
+        Some(what) if unread.plan.is_none() => DetectError::new(what),
         _ => unread,
     })
 }
 
 /// Like [`recognise`] for an input that is declared to be NDJSON: each line is judged alone, and has the usual names unless the mapping
 /// gives others or a known program has written it.
-pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, Unread> {
+pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
     let head = Head::new(head, is_whole, mapping).decoded()?;
     if otlp::is_traces(head.start()) {
         return head.spans();
@@ -196,15 +196,15 @@ impl<'a> Head<'a> {
         Head { bytes: Cow::Borrowed(&bytes[..bytes.len().min(HEAD_BYTES)]), is_whole, steps: Vec::new(), mapping }
     }
 
-    fn after(&self, step: Step) -> Result<Head<'a>, Unread> {
+    fn after(&self, step: Step) -> Result<Head<'a>, DetectError> {
         let mut bytes = Vec::new();
         if let Err(error) = step.stage().step(&self.bytes, self.is_whole, &mut bytes) {
-            return Err(Unread { message: format!("it cannot be read: {error}"), plan: None });
+            return Err(DetectError { message: format!("it cannot be read: {error}"), plan: None });
         }
         Ok(Head { bytes: Cow::Owned(bytes), steps: [&self.steps[..], &[step]].concat(), ..*self })
     }
 
-    fn decoded(self) -> Result<Head<'a>, Unread> {
+    fn decoded(self) -> Result<Head<'a>, DetectError> {
         Utf16::of(&self.bytes).map_or_else(|| Ok(self.clone()), |stage| self.after(Step::Utf16(stage)))
     }
 
@@ -225,7 +225,7 @@ impl<'a> Head<'a> {
         lines(self.whole_lines()).map(|(_, line)| line)
     }
 
-    fn text(&self) -> Result<Plan, Unread> {
+    fn text(&self) -> Result<Plan, DetectError> {
         let sample: Vec<&[u8]> = self.lines().take(SAMPLED).collect();
         let own = sample.iter().filter(|line| has_own_names(line)).count();
         if own > 0 && 2 * own >= sample.len() {
@@ -243,7 +243,7 @@ impl<'a> Head<'a> {
         }
     }
 
-    fn spans(&self) -> Result<Plan, Unread> {
+    fn spans(&self) -> Result<Plan, DetectError> {
         let mut head = self.after(Step::JsonValues { opens_envelopes: false })?.after(Step::Spans)?;
         if head.lines().next().is_some() {
             return head.objects("OTLP spans");
@@ -257,7 +257,7 @@ impl<'a> Head<'a> {
     }
 
     /// An input that begins with an object.
-    fn json(&self) -> Result<Plan, Unread> {
+    fn json(&self) -> Result<Plan, DetectError> {
         let mut values = serde_json::Deserializer::from_slice(self.start()).into_iter::<IgnoredAny>();
         let is_by_lines = match values.next() {
             Some(Ok(_)) => {
@@ -304,7 +304,7 @@ impl<'a> Head<'a> {
     }
 
     /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
-    fn objects(&self, name: &'static str) -> Result<Plan, Unread> {
+    fn objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let is_few = self.lines().nth(FEW).is_none();
         if self.lines().next().is_none() || (self.mapping.is_empty() && self.lines().any(has_own_names)) {
             let plan = self.usual(name);
@@ -328,17 +328,17 @@ impl<'a> Head<'a> {
             }
         }
         match why {
-            Some(why) => Err(Unread::unclear((shown_name, why))),
+            Some(why) => Err(DetectError::unclear((shown_name, why))),
             None if is_few && self.mapping.is_empty() => Ok(self.usual(name)),
             None => self.tried(self.usual(name)),
         }
     }
 
     /// An input that is not JSON from its first byte on.
-    fn words(&self, sample: &[&[u8]]) -> Result<Plan, Unread> {
+    fn words(&self, sample: &[&[u8]]) -> Result<Plan, DetectError> {
         if let Some(columns) = gatling::columns(self.lines()) {
-            let choice =
-                choose(&columns, tool_of(&columns), self.mapping).map_err(|why| Unread::unclear(("Gatling", why)))?;
+            let choice = choose(&columns, tool_of(&columns), self.mapping)
+                .map_err(|why| DetectError::unclear(("Gatling", why)))?;
             return self.mapped(Shape::Gatling(choice.columns), &choice, "Gatling");
         }
         let table = match table::recognise(&sample[..sample.len().min(HEADER_LINES_MAX + 10)], self.mapping) {
@@ -361,18 +361,20 @@ impl<'a> Head<'a> {
         {
             return Ok(plan);
         }
-        Err(log.or(table).map(Unread::unclear).unwrap_or_else(|| {
+        Err(log.or(table).map(DetectError::unclear).unwrap_or_else(|| {
             let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
             let what = if self.start().starts_with(b"<") {
                 "XML that is not JMeter's results"
             } else {
                 "text of an unknown form"
             };
-            Unread::new(&format!("{what}, which begins with {first}: send JSON, CSV with a header, or an access log"))
+            DetectError::new(&format!(
+                "{what}, which begins with {first}: send JSON, CSV with a header, or an access log"
+            ))
         }))
     }
 
-    fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, Unread> {
+    fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, DetectError> {
         let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
         let layout = Layout::new(shape, choice, self.mapping, self.whole_lines());
         self.tried(Plan {
@@ -385,7 +387,7 @@ impl<'a> Head<'a> {
     }
 
     /// The plan, unless it refuses lines of the head and finds no event in it.
-    fn tried(&self, mut plan: Plan) -> Result<Plan, Unread> {
+    fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
         // As if it ended here: an open quote in the first row must not hide the events below it.
         let records = plan.records(self.whole_lines(), true).lines;
         // Most inputs show an event in their first lines.
@@ -402,6 +404,6 @@ impl<'a> Head<'a> {
         let (what, why) = (plan.describe().unwrap_or("NDJSON".to_owned()), encoded.rejections.message(line, reason));
         let what = what.split_once(": ").map_or(what.clone(), |(name, fields)| format!("{name} ({fields})"));
         let message = format!("it seems to be {what}, but none of its first lines is an event. Line {line}: {why}");
-        Err(Unread { message, plan: Some(Box::new(plan)) })
+        Err(DetectError { message, plan: Some(Box::new(plan)) })
     }
 }

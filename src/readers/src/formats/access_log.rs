@@ -2,9 +2,9 @@
 
 use crate::Reason;
 use crate::cells::number::without_unit;
-use crate::cells::rules::{Cell, Cells, Flaw, VALUE, shown};
+use crate::cells::rules::{Cell, Cells, RowError, VALUE, shown};
 use crate::cells::time::looks_like_time;
-use crate::detect::columns::{Choice, Column, Unclear, choose};
+use crate::detect::columns::{AmbiguousColumns, Choice, Column, choose};
 use crate::detect::tools::tool;
 use crate::mapping::{Mapping, Unit};
 use crate::stages::encoding::text;
@@ -37,7 +37,7 @@ const HEADER_BYTES_MAX: u64 = 2000;
 pub struct AccessLog {
     parts: [Option<Part>; 5],
     /// How the time taken was written in the lines that were recognised, and how many words these had.
-    spelling: Option<Spelling>,
+    spelling: Option<NumberFormat>,
     words: usize,
     /// Whether the unit was concluded from that spelling.
     is_unit_guessed: bool,
@@ -45,18 +45,20 @@ pub struct AccessLog {
 
 /// How a number is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Spelling {
+enum NumberFormat {
     Whole,
     Fraction,
     WithUnit,
 }
 
-impl Spelling {
-    fn of(word: &[u8]) -> Option<Spelling> {
+impl NumberFormat {
+    fn of(word: &[u8]) -> Option<NumberFormat> {
         match word {
-            _ if is_whole(word) => Some(Spelling::Whole),
-            [b'0'..=b'9', ..] if word.splitn(2, |byte| *byte == b'.').all(is_whole) => Some(Spelling::Fraction),
-            [b'0'..=b'9', ..] if matches!(without_unit(&text(word)), Some((_, Some(_)))) => Some(Spelling::WithUnit),
+            _ if is_whole(word) => Some(NumberFormat::Whole),
+            [b'0'..=b'9', ..] if word.splitn(2, |byte| *byte == b'.').all(is_whole) => Some(NumberFormat::Fraction),
+            [b'0'..=b'9', ..] if matches!(without_unit(&text(word)), Some((_, Some(_)))) => {
+                Some(NumberFormat::WithUnit)
+            }
             _ => None,
         }
     }
@@ -204,28 +206,28 @@ fn is_seconds(word: &[u8]) -> bool {
 
 impl AccessLog {
     /// The cells of a line.
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, Flaw> {
-        let words =
-            Words::of(line).ok_or_else(|| Flaw::new(Reason::InvalidRow, "the line is no entry of this access log"))?;
+    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, RowError> {
+        let words = Words::of(line)
+            .ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is no entry of this access log"))?;
         let cells = self.parts.each_ref().map(|part| part.as_ref().map(|part| words.part(part)).unwrap_or_default());
         if self.is_of_other_form(&words, &cells[VALUE]) {
             let word = shown(&text(&cells[VALUE]));
             let why = format!(
                 "the line has not the form of the first ones, so {word} may not be its time taken: send such lines apart"
             );
-            return Err(Flaw::new(Reason::InvalidRow, why));
+            return Err(RowError::new(Reason::InvalidRow, why));
         }
         Ok(cells)
     }
 
     /// Whether another number may stand where the time taken was, as after the server's format has gained a word.
     fn is_of_other_form(&self, words: &Words<'_>, value: &[u8]) -> bool {
-        let (Some(known), Some(spelling)) = (self.spelling, Spelling::of(value)) else { return false };
+        let (Some(known), Some(spelling)) = (self.spelling, NumberFormat::of(value)) else { return false };
         match self.parts[VALUE] {
             Some(Part::Word(number)) if words.words.len() != self.words => {
-                spelling != known || Spelling::of(words.word(number + 1)) == Some(known)
+                spelling != known || NumberFormat::of(words.word(number + 1)) == Some(known)
             }
-            _ => self.is_unit_guessed && spelling != known && spelling != Spelling::WithUnit && value != b"0",
+            _ => self.is_unit_guessed && spelling != known && spelling != NumberFormat::WithUnit && value != b"0",
         }
     }
 }
@@ -289,7 +291,7 @@ impl Form {
                 rivals: Vec::new(),
             });
         }
-        let with_unit = added(&|number| Spelling::of(words.words[number]) == Some(Spelling::WithUnit));
+        let with_unit = added(&|number| NumberFormat::of(words.words[number]) == Some(NumberFormat::WithUnit));
         let (seconds, whole) =
             (added(&|number| is_seconds(words.word(number))), added(&|number| is_whole(words.word(number))));
         let (name, apps, rivals, unit) = match (&with_unit[..], &seconds[..]) {
@@ -369,7 +371,7 @@ fn question(entries: &[(Words<'_>, Form)], (words, form): &(Words<'_>, Form), ma
 }
 
 /// What the lines are as an access log. `None` if they are none; an error, with the log's name, if its fields are not clear.
-pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog, Choice), Unclear>> {
+pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog, Choice), AmbiguousColumns>> {
     let entries: Vec<(Words<'_>, Form)> = lines
         .iter()
         .filter_map(|line| Words::of(line).and_then(|words| Form::of(&words).map(|form| (words, form))))
@@ -397,7 +399,7 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
     let tool = tool(name, &[], &app, ["time", value.as_ref().map_or("", |(name, ..)| name)], unit);
     Some(match choose(&columns, Some(&tool), mapping) {
         Ok(choice) => {
-            let spelling = choice.columns[VALUE].and_then(|column| Spelling::of(columns[column].sample.as_bytes()));
+            let spelling = choice.columns[VALUE].and_then(|column| NumberFormat::of(columns[column].sample.as_bytes()));
             let parts = choice.columns.map(|column| column.map(|column| parts[column].1.clone()));
             let is_unit_guessed = mapping.unit.is_none() && choice.unit.is_some();
             Ok((AccessLog { parts, spelling, words: words.words.len(), is_unit_guessed }, choice))

@@ -1,7 +1,7 @@
 //! Gatling's `simulation.log`: lines with tabs, or the binary records of its newer versions.
 
 use crate::Reason;
-use crate::cells::rules::{Cell, Flaw};
+use crate::cells::rules::{Cell, RowError};
 use crate::detect::columns::Column;
 use crate::stages::encoding::text;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
@@ -20,7 +20,7 @@ pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Colu
 }
 
 /// The [`FIELDS`] of a line; `None` for a record that is no request.
-pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, Flaw> {
+pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, RowError> {
     if OTHER_RECORDS.iter().any(|start| line.starts_with(start)) {
         return Ok(None);
     }
@@ -33,7 +33,7 @@ pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, Flaw> {
         Some([Cow::Borrowed(name), Cow::Borrowed(group), Cow::Borrowed(start), elapsed, Cow::Borrowed(status)])
     });
     let request = request.filter(|_| parts[0] == b"REQUEST");
-    request.map(Some).ok_or_else(|| Flaw::new(Reason::InvalidRow, "the line is no whole record of Gatling"))
+    request.map(Some).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is no whole record of Gatling"))
 }
 
 /// Whether bytes begin like a binary log: with the record of the run, and a version in it.

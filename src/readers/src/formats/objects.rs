@@ -1,6 +1,6 @@
 //! Finds cells in lines of JSON objects. A field within another is named by its path, such as `data.tags.name`.
 
-use crate::cells::rules::{APP, CLOCK, Cells, Flaw, TIME};
+use crate::cells::rules::{APP, CLOCK, Cells, RowError, TIME};
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
 use crate::{Field, Reason, syntax};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
@@ -25,7 +25,7 @@ impl Objects {
     }
 
     /// The cells of a line.
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, Flaw> {
+    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, RowError> {
         let mut found = Found::default();
         let paths = self.paths.each_ref().map(Option::as_deref);
         if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, &mut found)) {
@@ -36,12 +36,12 @@ impl Objects {
                 _ => Field::ResponseTime,
             };
             let name = paths[place].unwrap_or_default();
-            return Err(Flaw::new(Reason::DuplicateField(field), format!("{name} stands there more than once")));
+            return Err(RowError::new(Reason::DuplicateField(field), format!("{name} stands there more than once")));
         }
         let reason = if std::str::from_utf8(line).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
         Err(match syntax::explain(line) {
-            Some(why) => Flaw::new(reason, format!("the line is not one JSON value: {why}")),
-            None => Flaw::new(Reason::NotAnObject, Reason::NotAnObject.to_string()),
+            Some(why) => RowError::new(reason, format!("the line is not one JSON value: {why}")),
+            None => RowError::new(Reason::NotAnObject, Reason::NotAnObject.to_string()),
         })
     }
 }

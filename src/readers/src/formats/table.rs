@@ -4,9 +4,9 @@
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
 use crate::Reason;
-use crate::cells::rules::{Cell, Cells, Flaw, TIME, VALUE, shown, time_of};
+use crate::cells::rules::{Cell, Cells, RowError, TIME, VALUE, shown, time_of};
 use crate::cells::time::looks_like_time;
-use crate::detect::columns::{COLUMNS_MAX, Choice, Column, Unclear, choose, is_usual_name, tool_of};
+use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
 use crate::mapping::Mapping;
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::stages::encoding::text;
@@ -106,7 +106,7 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 impl Table {
     /// The cells of a row; `None` for one that has nothing but separators.
     #[inline]
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
         match self.plain_cells(line) {
             Some([app, time, clock, value, kind]) => {
                 Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
@@ -133,7 +133,7 @@ impl Table {
     }
 
     #[inline(never)]
-    fn any_cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, Flaw> {
+    fn any_cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
         let (mut cells, mut filled) = (Cells::default(), 0);
         let count = split(line, self.separator, |column, cell| {
             if !cell.is_empty() {
@@ -148,12 +148,12 @@ impl Table {
         match count {
             Ok(_) if filled == 0 => Ok(None),
             Ok(count) if count >= self.width && filled <= self.width => Ok(Some(cells)),
-            _ => Err(self.flaw(count)),
+            _ => Err(self.row_error(count)),
         }
     }
 
     #[cold]
-    fn flaw(&self, count: Result<usize, Unclosed>) -> Flaw {
+    fn row_error(&self, count: Result<usize, Unclosed>) -> RowError {
         let width = self.width;
         let message = match count {
             Err(Unclosed) => "a quote opens a cell of the row, and none closes it".to_owned(),
@@ -163,7 +163,7 @@ impl Table {
                 char::from(self.separator)
             ),
         };
-        Flaw::new(Reason::InvalidRow, message)
+        RowError::new(Reason::InvalidRow, message)
     }
 
     /// Whether a line that is no event is a title, the header once more, or a comment.
@@ -239,7 +239,7 @@ struct Candidate {
 }
 
 /// What the lines are as a table. `None` if they are none; an error, with the table's name, if its columns are not clear.
-pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Choice), Unclear>> {
+pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Choice), AmbiguousColumns>> {
     let mut best: Option<((usize, usize), &'static str, String)> = None;
     let places = (0..lines.len().min(HEADER_LINES_MAX)).flat_map(|line| SEPARATORS.map(|separator| (line, separator)));
     for Candidate { mut table, columns, rows } in

@@ -5,7 +5,7 @@ use hourmark_model::domain::ResponseTime;
 
 /// A response time of a day is more likely a shorter one in another unit. The fast parsers leave it to the exact one, so that the
 /// usual lines are not checked for it.
-pub const DOUBTED_MIN: ResponseTime = ResponseTime(86_400_000_000_000);
+pub const AMBIGUOUS_MIN: ResponseTime = ResponseTime(86_400_000_000_000);
 
 const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
 /// Decimal digits of the longest response time.
@@ -27,10 +27,10 @@ const _: () =
 
 /// Reads a JSON number of milliseconds at the start of `text`. Returns nanoseconds, and the text after the number.
 ///
-/// `None` for a number with a sign, an exponent or more than 19 digits, for one of [`DOUBTED_MIN`] or more, and for invalid JSON.
+/// `None` for a number with a sign, an exponent or more than 19 digits, for one of [`AMBIGUOUS_MIN`] or more, and for invalid JSON.
 #[inline]
 pub(super) fn fast(text: &[u8]) -> Option<(u64, &[u8])> {
-    up_to::<{ DOUBTED_MIN.0 - 1 }>(text)
+    up_to::<{ AMBIGUOUS_MIN.0 - 1 }>(text)
 }
 
 /// The text after a number in a field that is ignored, such as a count of bytes.

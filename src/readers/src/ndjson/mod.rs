@@ -17,7 +17,7 @@ mod template;
 mod tests;
 mod timestamp;
 
-pub use decimal::DOUBTED_MIN;
+pub use decimal::AMBIGUOUS_MIN;
 pub(crate) use decimal::nanoseconds;
 pub use event::Event;
 pub use event::check_time;

@@ -191,7 +191,7 @@ proptest! {
     #[test]
     fn both_parsers_agree_on_common_lines(line in common_line()) {
         let is_fast = agree(line.as_bytes())?;
-        let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|event| event.response_time < DOUBTED_MIN));
+        let is_good = read(line.as_bytes()).is_ok_and(|event| event.is_some_and(|event| event.response_time < AMBIGUOUS_MIN));
         prop_assert_eq!(is_fast, is_good, "{}", line);
     }
 

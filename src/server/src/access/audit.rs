@@ -1,7 +1,7 @@
 //! Records requests that change the cluster or erase: before they are carried out, and again with their outcome.
 
 use super::gate::{DECISION_TIMEOUT, KeyGate, RETRY_AFTER, written};
-use super::rules::Need;
+use super::rules::Requirement;
 use crate::http::{Peer, Problem, read_parameters};
 use axum::Json;
 use axum::extract::{FromRequestParts, Request, State};
@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, SecretHash};
-use hourmark_auth::allowance::Account;
+use hourmark_auth::account::Account;
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -34,7 +34,7 @@ pub struct Audit(Option<Arc<Entry>>);
 struct Entry {
     gate: KeyGate,
     secret: Option<SecretHash>,
-    need: Need,
+    need: Requirement,
     draft: Mutex<(Stage, AuditRecord)>,
 }
 
@@ -52,7 +52,7 @@ impl Audit {
         peer: &Peer,
         account: Option<&Account>,
         secret: Option<SecretHash>,
-        need: Need,
+        need: Requirement,
     ) -> Audit {
         // A node that is starting changes nothing.
         let Ok(cluster) = gate.cluster() else { return Audit(None) };
@@ -129,7 +129,8 @@ fn bounded(what: &str) -> String {
 
 /// The newest records of the audit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct AuditAnswer {
+#[schema(as = AuditAnswer)]
+pub struct AuditResponse {
     /// The oldest first.
     pub records: Vec<AuditEntry>,
 }
@@ -165,11 +166,11 @@ struct Parameters {
 #[utoipa::path(get, path = "/v1/audit", tag = "access",
     params(("limit" = Option<usize>, Query, minimum = 1, maximum = 4096, description = "How many of the newest: 100 if not given")),
     responses(
-        (status = 200, description = "As far as this node knows them", body = AuditAnswer),
+        (status = 200, description = "As far as this node knows them", body = AuditResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<Json<AuditAnswer>, Problem> {
+pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<Json<AuditResponse>, Problem> {
     let limit = read_parameters::<Parameters>(&uri)?.limit.map_or(Some(RECORDS_DEFAULT), |text| text.parse().ok());
     let refusal = || Problem::bad_parameter("limit", format!("takes a whole number from 1 to {AUDIT_RECORDS_MAX}"));
     let limit = limit.filter(|limit| (1..=AUDIT_RECORDS_MAX).contains(limit)).ok_or_else(refusal)?;
@@ -177,5 +178,5 @@ pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<
         let AuditRecord { at_ms, who, from, node, what, outcome, .. } = record;
         AuditEntry { time: written(at_ms), who, from, node: node.0, what, outcome }
     });
-    Ok(Json(AuditAnswer { records: records.collect() }))
+    Ok(Json(AuditResponse { records: records.collect() }))
 }

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hourmark_auth::allowance::{Account, Allowance, Denied};
+use hourmark_auth::account::{Account, Denied, RequestQuota};
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ pub fn presented_secret(header: &[u8]) -> Option<Cow<'_, [u8]>> {
 
 /// The limits of a request's key. The gate leaves nothing in the request of a key without any, which saves an allocation.
 #[derive(Debug)]
-pub struct Caller(pub Allowance);
+pub struct Caller(pub RequestQuota);
 
 impl Caller {
     /// Reads what the gate has left.
     pub fn of(extensions: &Extensions) -> Caller {
-        Caller(Allowance::of(extensions.get::<Arc<Account>>().cloned()))
+        Caller(RequestQuota::of(extensions.get::<Arc<Account>>().cloned()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::audit::Audit;
 use super::caller::presented_secret;
-use super::rules::{Need, changes_something};
+use super::rules::{Requirement, changes_something};
 use crate::dashboard;
 use crate::http::{Gate, Peer, Problem, Routes, weight};
 use axum::extract::Request;
@@ -12,7 +12,7 @@ use cluster::environment::Environment;
 use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hourmark_auth::allowance::Account;
+use hourmark_auth::account::Account;
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::AccessMetrics;
@@ -87,7 +87,11 @@ impl KeyGate {
     }
 
     /// The key with this hash, if it meets the need; `None` for anybody in an open cluster.
-    pub(super) fn authorize(&self, secret: Option<SecretHash>, need: Need) -> Result<Option<Arc<Account>>, Problem> {
+    pub(super) fn authorize(
+        &self,
+        secret: Option<SecretHash>,
+        need: Requirement,
+    ) -> Result<Option<Arc<Account>>, Problem> {
         let table = self.table()?;
         let unknown = |code, detail: &str| Err(Problem::new(StatusCode::UNAUTHORIZED, code, detail));
         let account = match secret.map(|secret| table.accounts.get(&secret)) {
@@ -112,14 +116,19 @@ impl KeyGate {
         }
     }
 
-    fn admit(&self, secret: Option<SecretHash>, need: Need, peer: &Peer) -> Result<Option<Arc<Account>>, Problem> {
+    fn admit(
+        &self,
+        secret: Option<SecretHash>,
+        need: Requirement,
+        peer: &Peer,
+    ) -> Result<Option<Arc<Account>>, Problem> {
         if self.0.refuses_plain && !peer.is_encrypted {
             return Err(Problem::new(StatusCode::BAD_REQUEST, "tls_required", "this port speaks TLS: use https://"));
         }
         let account = self.authorize(secret, need)?;
         match &account {
             // Before the body is read.
-            Some(account) if need == Need::ForItsApps(Right::Write) => account.count_events(0)?,
+            Some(account) if need == Requirement::ForItsApps(Right::Write) => account.count_events(0)?,
             Some(_) => {}
             None => drop(self.0.metrics.without_key.inc()),
         }
@@ -132,8 +141,8 @@ impl KeyGate {
 
 impl Gate for KeyGate {
     fn pass(&self, mut request: Request, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response> {
-        let need = Need::of(request.method(), request.uri().path());
-        if need == Need::Nothing {
+        let need = Requirement::of(request.method(), request.uri().path());
+        if need == Requirement::Nothing {
             return routes.answer(request);
         }
         let shown = request.headers().get(header::AUTHORIZATION);

@@ -57,7 +57,8 @@ pub struct KeyRequest {
 
 /// A key, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct KeyAnswer {
+#[schema(as = KeyAnswer)]
+pub struct KeyResponse {
     /// Its name.
     pub name: String,
     /// What it allows.
@@ -82,9 +83,10 @@ pub struct KeyAnswer {
 
 /// All keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct KeysAnswer {
+#[schema(as = KeysAnswer)]
+pub struct KeysResponse {
     /// By name.
-    pub keys: Vec<KeyAnswer>,
+    pub keys: Vec<KeyResponse>,
 }
 
 /// What has become of a change of the keys.
@@ -101,11 +103,11 @@ pub struct KeyChange {
 
 /// The keys, without their secrets.
 #[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
-    (status = 200, description = "As far as this node knows them", body = KeysAnswer)
+    (status = 200, description = "As far as this node knows them", body = KeysResponse)
 ))]
-pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysAnswer>, Problem> {
+pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysResponse>, Problem> {
     let table = gate.table()?;
-    let keys = table.stored.iter().map(|(name, key)| KeyAnswer {
+    let keys = table.stored.iter().map(|(name, key)| KeyResponse {
         name: name.clone(),
         can: key.rights.iter().copied().collect(),
         apps: key.apps.texts(),
@@ -115,7 +117,7 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysAn
         new_apps_per_hour: key.quota.new_apps_per_hour,
         bytes_in_flight: key.quota.bytes_in_flight,
     });
-    Ok(Json(KeysAnswer { keys: keys.collect() }))
+    Ok(Json(KeysResponse { keys: keys.collect() }))
 }
 
 /// Creates a key. The first admin key closes the cluster: from then on every request needs a key.

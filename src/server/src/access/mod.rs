@@ -7,11 +7,11 @@ mod keys;
 mod rules;
 mod tokens;
 
-pub use audit::{Audit, AuditAnswer, AuditEntry};
+pub use audit::{Audit, AuditEntry, AuditResponse};
 pub use caller::{Caller, presented_secret};
 pub use gate::KeyGate;
-pub use keys::{KeyAnswer, KeyChange, KeyRequest, KeysAnswer};
-pub use tokens::{JoinTokenAnswer, JoinTokenRequest, TokensRevoked};
+pub use keys::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
+pub use tokens::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 
 use crate::http::Endpoints;
 use axum::Router;

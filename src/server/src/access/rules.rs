@@ -6,7 +6,7 @@ use hourmark_auth::key::{Key, Right};
 
 /// What a request needs in a closed cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Need {
+pub enum Requirement {
     Nothing,
     AnyKey,
     /// The right for some apps. The handler has to check them with its [`Caller`](super::Caller).
@@ -14,44 +14,48 @@ pub enum Need {
     ForAllApps(Right),
 }
 
-impl Need {
+impl Requirement {
     /// `path` is as it was sent, which is also what the router goes by.
-    pub fn of(method: &Method, path: &str) -> Need {
+    pub fn of(method: &Method, path: &str) -> Requirement {
         let is_below =
             |root: &str| path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         match (method, path) {
-            (&Method::POST, EVENTS_PATH) => Need::ForItsApps(Right::Write),
+            (&Method::POST, EVENTS_PATH) => Requirement::ForItsApps(Right::Write),
             (&Method::GET | &Method::HEAD, _)
                 if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/series", "/v1/export"]
                     .into_iter()
                     .any(is_below) =>
             {
-                Need::ForItsApps(Right::Read)
+                Requirement::ForItsApps(Right::Read)
             }
             // Prometheus' API takes long questions as posted forms.
-            (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => Need::ForItsApps(Right::Read),
-            (&Method::GET | &Method::HEAD, "/healthz") => Need::Nothing,
-            (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Need::AnyKey,
-            (&Method::GET | &Method::HEAD, "/metrics" | "/v1/cluster" | "/v1/digest" | "/v1/settings") => {
-                Need::ForAllApps(Right::Read)
+            (&Method::GET | &Method::HEAD | &Method::POST, _) if is_below("/api/v1") => {
+                Requirement::ForItsApps(Right::Read)
             }
-            (&Method::DELETE, _) if is_below("/v1/apps") => Need::ForItsApps(Right::Admin),
-            (&Method::POST, "/v1/erase") => Need::ForItsApps(Right::Admin),
-            _ => Need::ForAllApps(Right::Admin),
+            (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
+            (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Requirement::AnyKey,
+            (&Method::GET | &Method::HEAD, "/metrics" | "/v1/cluster" | "/v1/digest" | "/v1/settings") => {
+                Requirement::ForAllApps(Right::Read)
+            }
+            (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Right::Admin),
+            (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Right::Admin),
+            _ => Requirement::ForAllApps(Right::Admin),
         }
     }
 
     /// What a key lacks, in words that continue "this needs a key that can".
     pub fn lacking(self, key: &Key) -> Option<String> {
         match self {
-            Need::ForItsApps(right) if !key.can(right) => Some(right.to_string()),
-            Need::ForAllApps(right) if !key.can(right) || !key.apps.is_all() => Some(format!("{right} all apps")),
+            Requirement::ForItsApps(right) if !key.can(right) => Some(right.to_string()),
+            Requirement::ForAllApps(right) if !key.can(right) || !key.apps.is_all() => {
+                Some(format!("{right} all apps"))
+            }
             _ => None,
         }
     }
 }
 
 /// Whether a request belongs in the audit.
-pub fn changes_something(method: &Method, need: Need) -> bool {
-    !method.is_safe() && !matches!(need, Need::ForItsApps(Right::Write | Right::Read))
+pub fn changes_something(method: &Method, need: Requirement) -> bool {
+    !method.is_safe() && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
 }

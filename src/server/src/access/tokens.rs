@@ -30,7 +30,8 @@ pub struct JoinTokenRequest {
 
 /// A new join token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct JoinTokenAnswer {
+#[schema(as = JoinTokenAnswer)]
+pub struct JoinTokenResponse {
     /// It is shown only here.
     pub token: String,
     /// What the audit calls it.
@@ -48,7 +49,7 @@ pub struct TokensRevoked {
 
 /// Makes a token that lets new nodes into a cluster whose nodes have certificates.
 #[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
-    (status = 200, description = "The token", body = JoinTokenAnswer),
+    (status = 200, description = "The token", body = JoinTokenResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "`not_encrypted`, `too_many_tokens`, `feature_level`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
@@ -58,7 +59,7 @@ pub(super) async fn create_join_token(
     audit: Audit,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<JoinTokenAnswer>, Problem> {
+) -> Result<Json<JoinTokenResponse>, Problem> {
     let JoinTokenRequest { expires, uses } = read_json(&headers, body).await?;
     let token = JoinToken { expires_ms: expiry(&expires, gate.environment().clock.now_ms())?, uses };
     if uses == 0 {
@@ -76,7 +77,7 @@ pub(super) async fn create_join_token(
         let detail = "the cluster has as many join tokens as it can until some expire";
         return Err(Problem::new(StatusCode::CONFLICT, "too_many_tokens", detail));
     }
-    Ok(Json(JoinTokenAnswer { token: secret.reveal().to_owned(), id, expires }))
+    Ok(Json(JoinTokenResponse { token: secret.reveal().to_owned(), id, expires }))
 }
 
 /// Revokes all join tokens. Nodes that have entered stay.

@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
-use hourmark_api::{Digest, QuarantinedEntry, SecurityAnswer, SettingsAnswer};
-use hourmark_metrics::Figures;
+use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
+use hourmark_metrics::Gauges;
 
 /// The source of the answers. `src/node` implements it, so that this module needs no other one.
 #[async_trait]
@@ -13,10 +13,10 @@ pub trait Source: Send + Sync + 'static {
     fn status(&self) -> cluster::Status;
 
     /// Settings that all nodes of the cluster share.
-    fn settings(&self) -> SettingsAnswer;
+    fn settings(&self) -> SettingsResponse;
 
     /// What protects this node.
-    fn security(&self) -> SecurityAnswer;
+    fn security(&self) -> SecurityResponse;
 
     /// Disk space of this node, in bytes, if it can be determined.
     async fn disk_used_bytes(&self) -> Option<u64>;
@@ -44,7 +44,7 @@ pub trait Source: Send + Sync + 'static {
     async fn remove_node(&self, node: NodeId) -> Result<bool, String>;
 
     /// The figures on `/metrics` that are read when someone asks for them.
-    async fn figures(&self) -> Figures;
+    async fn figures(&self) -> Gauges;
 
     /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;

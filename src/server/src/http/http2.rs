@@ -2,8 +2,8 @@
 //!
 //! The server's limits count on one request a connection. So here each request counts as a connection of its own until its answer is sent.
 
-use super::answer::{answer, busy};
 use super::context::Context;
+use super::dispatch::{answer, busy};
 use super::gate::Peer;
 use axum::body::Body;
 use axum::http::{Request, Response};

@@ -8,11 +8,11 @@
 //! `/openapi.json`, and answers unknown paths and methods with a [`Problem`], as all refusals are. Every request passes the
 //! server's [`Gate`] first.
 
-mod answer;
 mod compression;
 mod context;
 mod date;
 pub mod description;
+mod dispatch;
 mod drain;
 mod error;
 mod gate;

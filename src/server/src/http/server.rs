@@ -4,9 +4,9 @@
 //! from each other: from one that sends its header byte by byte, one that never reads its answer, one that opens more connections than a
 //! node can hold.
 
-use super::answer::{answer, busy};
 use super::context::Context;
 use super::date::Dates;
+use super::dispatch::{answer, busy};
 use super::drain::linger;
 use super::gate::{Gate, Peer};
 use super::http2;

@@ -20,7 +20,7 @@ use description::{BadRequest, Event};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use headers::Headers;
-use hourmark_auth::Allowance;
+use hourmark_auth::RequestQuota;
 use hourmark_ingest::intake::{Intake, Receipt, Sent, Translation};
 use hourmark_model::domain::format_duration;
 use hourmark_model::format::Token;
@@ -50,14 +50,15 @@ impl Shortcut for EventsShortcut {
 #[derive(OpenApi)]
 #[openapi(
     paths(post_events),
-    components(schemas(ReceiptAnswer, LineError, Event)),
+    components(schemas(ReceiptResponse, LineError, Event)),
     tags((name = "ingest", description = "Taking events in"))
 )]
 struct Api;
 
 /// What became of a request, as its client reads it.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
-struct ReceiptAnswer {
+#[schema(as = ReceiptAnswer)]
+struct ReceiptResponse {
     /// Events that count from now on: fsynced on a majority.
     #[schema(example = 998)]
     accepted: u64,
@@ -112,7 +113,7 @@ struct AllRejected {
     #[serde(flatten)]
     problem: Problem,
     #[serde(flatten)]
-    receipt: ReceiptAnswer,
+    receipt: ReceiptResponse,
 }
 
 /// The code of a request without a single good line.
@@ -157,7 +158,7 @@ const SOME_REJECTED: &str = "lines_rejected";
         )
     ),
     responses(
-        (status = 200, description = "All good lines are durable", body = ReceiptAnswer),
+        (status = 200, description = "All good lines are durable", body = ReceiptResponse),
         (status = 400, description = "No good line at all, a refused line of a strict request, a bad header, or a body that is damaged or not recognised", body = BadRequest, content_type = "application/problem+json"),
         (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt did not count; `partly_refused`: some of it may", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "Too large: send it in parts", body = Problem, content_type = "application/problem+json"),
@@ -188,7 +189,7 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 
 async fn accept(
     intake: &Intake,
-    allowance: Allowance,
+    allowance: RequestQuota,
     Parameters { errors_max, is_strict, mapping }: Parameters,
     headers: Headers,
     body: axum::body::Body,
@@ -216,7 +217,7 @@ fn response(intake: &Intake, receipt: Receipt, translation: Translation) -> Resp
     };
     let errors = rejections.listed.iter().map(error).collect();
     let (rejected, warnings) = (rejections.count, rejections.warnings);
-    let receipt = ReceiptAnswer { accepted, duplicate, rejected, errors, token, read_as, warnings };
+    let receipt = ReceiptResponse { accepted, duplicate, rejected, errors, token, read_as, warnings };
     if receipt.rejected == 0 || accepted + duplicate > 0 {
         return Json(receipt).into_response();
     }

@@ -3,7 +3,7 @@
 use crate::http::{Problem, read_parameters};
 use axum::http::Uri;
 use hourmark_model::domain::AppId;
-use hourmark_readers::{Mapping, REJECTIONS_LISTED_MAX, Voice};
+use hourmark_readers::{Mapping, OptionStyle, REJECTIONS_LISTED_MAX};
 use serde::Deserialize;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -25,7 +25,7 @@ pub struct Parameters {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Given {
+struct RawParameters {
     errors_max: Option<String>,
     strict: Option<String>,
     app: Option<String>,
@@ -44,7 +44,7 @@ impl Parameters {
         if uri.query().is_none() {
             return Ok(Parameters { errors_max: ERRORS_LISTED_DEFAULT, is_strict: false, mapping: None });
         }
-        let given: Given = read_parameters(uri)?;
+        let given: RawParameters = read_parameters(uri)?;
         let errors_max = given.errors_max.as_ref().map_or(Ok(ERRORS_LISTED_DEFAULT), |text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
@@ -57,7 +57,7 @@ impl Parameters {
     }
 }
 
-impl Given {
+impl RawParameters {
     fn mapping(self) -> Result<Mapping, Problem> {
         if let Some(app) = &self.fixed_app {
             AppId::check(app).map_err(|error| Problem::bad_parameter("fixed_app", error))?;
@@ -78,7 +78,7 @@ impl Given {
             timezone: parse("timezone", self.timezone)?,
             date_order: parse("date_order", self.date_order)?,
             decimal: parse("decimal", self.decimal)?,
-            voice: Voice::Parameters,
+            voice: OptionStyle::Parameters,
         })
     }
 }

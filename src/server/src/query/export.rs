@@ -24,7 +24,7 @@ use axum::routing::get;
 use bytes::Bytes;
 use file::{File, Format};
 use futures::stream::{self, TryStreamExt as _};
-use hourmark_model::domain::{Hour, Quarter, Window};
+use hourmark_model::domain::{Hour, QuarterHour, Window};
 use hourmark_model::format::{AppFilter, Periods};
 use hourmark_query::error::Error;
 use hourmark_query::execute::Query;
@@ -32,7 +32,7 @@ use hourmark_query::request::measures::{Measures, MeasuresText};
 use hourmark_query::request::time_range::{Cut, RangeText, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
-use hourmark_query::scan::accumulator::Keep;
+use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{PERIODS_MAX, Scan};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -189,7 +189,7 @@ impl Export {
         let as_of = self.reach(query).await?;
         let Plan { periods, times, cut } = query.in_windows(|window| self.plan(query, window)).await?;
         let file = File::new(self.format, periods.clone(), self.measures, &query.settings().sketch)?;
-        let scan = Scan { apps: self.apps, periods, keep: Keep::Apps };
+        let scan = Scan { apps: self.apps, periods, keep: Reduction::Apps };
         // One at a time: a second page would lie half read, and run into its deadline, while a slow client takes the first.
         let pages = query.pages_at_once(scan, &self.consistency, 1).await?;
         let tasks = query.tasks().clone();
@@ -229,8 +229,8 @@ impl Export {
             true => vec![AppFilter { text: char::MAX.to_string(), is_prefix: true, part: String::new() }],
             false => self.apps.clone(),
         };
-        let periods = Periods(vec![Quarter(0)..Quarter::of(Hour(1))]);
-        Ok(query.gather(Scan { apps, periods, keep: Keep::Totals }, &self.consistency).await?.1)
+        let periods = Periods(vec![QuarterHour(0)..QuarterHour::of(Hour(1))]);
+        Ok(query.gather(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
     }
 
     /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
@@ -243,11 +243,11 @@ impl Export {
         };
         let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
         let mut firsts: Vec<_> =
-            borders.filter(|border| border.place() != 0).map(|border| Quarter::of(border.hour())).collect();
+            borders.filter(|border| border.place() != 0).map(|border| QuarterHour::of(border.hour())).collect();
         firsts.dedup();
         for firsts in firsts.chunks(PERIODS_MAX) {
-            let periods = Periods(firsts.iter().map(|first| *first..Quarter(first.0 + 1)).collect());
-            query.gather(Scan { apps: self.apps.clone(), periods, keep: Keep::Totals }, &self.consistency).await?;
+            let periods = Periods(firsts.iter().map(|first| *first..QuarterHour(first.0 + 1)).collect());
+            query.gather(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency).await?;
         }
         Ok(Plan { periods, times: Times::from(&whole), cut })
     }

@@ -23,7 +23,7 @@ use axum::response::Response;
 use axum::routing::get;
 use hourmark_model::domain::{AppId, Window};
 use hourmark_model::format::{AppSelection, HourSelection, Token};
-use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::execute::Query;
 use hourmark_query::request;
@@ -32,7 +32,7 @@ use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
 use hourmark_query::response::csv::Shape;
 use hourmark_query::response::hours_writer::HoursWriter;
-use hourmark_query::response::{AppAnswer, AppsAnswer, HourAnswer, HoursAnswer, SummaryAnswer};
+use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use respond::NotFound;
 use respond::{Exchange, answer_hour, refusal, refusal_of_app};
 use serde::Deserialize;
@@ -87,7 +87,7 @@ fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
     openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
 }
 
-/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Answer | str`.
+/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `LeaderResponse | str`.
 fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
     let if_none_match = ParameterBuilder::new()
         .name("If-None-Match")
@@ -147,7 +147,7 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 #[derive(OpenApi)]
 #[openapi(
     paths(apps, hours, hour, summary, top::top, series::series),
-    components(schemas(HourAnswer, HoursAnswer, SummaryAnswer, AppsAnswer, request::ConsistencyName)),
+    components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
     tags((name = "query", description = "Rollups of apps and hours"))
 )]
 struct Api;
@@ -165,7 +165,7 @@ type PathOf<T> = Result<Path<T>, PathRejection>;
         HourParameters
     ),
     responses(
-        (status = 200, description = "The rollup", body = HourAnswer),
+        (status = 200, description = "The rollup", body = HourResponse),
         (status = 304, description = "The rollup is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
@@ -204,7 +204,7 @@ async fn hour(
     tag = "query",
     params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), RangeParameters),
     responses(
-        (status = 200, description = "A page of rollups", body = HoursAnswer),
+        (status = 200, description = "A page of rollups", body = HoursResponse),
         (status = 304, description = "The page is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app`", body = NotFound, content_type = "application/problem+json"),
@@ -255,7 +255,7 @@ async fn hours(
     tag = "query",
     params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), SummaryParameters),
     responses(
-        (status = 200, description = "The rollup of the range", body = SummaryAnswer),
+        (status = 200, description = "The rollup of the range", body = SummaryResponse),
         (status = 304, description = "The rollup is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
@@ -294,13 +294,13 @@ async fn summary(
             let Times { from, to } = Times::from(&range.period(window));
             let (app_id, hours, measured) = (app.to_string(), summary.hours, measures.of(&summary.rollup));
             let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
-            Ok(Ok((SummaryAnswer { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
+            Ok(Ok((SummaryResponse { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
         };
         let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };
-        exchange.respond(SerializedAnswer::of(&answer), Shape::Summary, as_of.as_ref()).await
+        exchange.respond(SerializedResponse::of(&answer), Shape::Summary, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
@@ -312,7 +312,7 @@ async fn summary(
     tag = "query",
     params(AppsParameters),
     responses(
-        (status = 200, description = "A page of apps", body = AppsAnswer),
+        (status = 200, description = "A page of apps", body = AppsResponse),
         (status = 304, description = "The page is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
@@ -333,9 +333,9 @@ async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: Hea
         };
         let (page, as_of) = found.map_err(|error| refusal(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
-        let answer = AppsAnswer { apps: page.apps.iter().map(AppAnswer::from).collect(), next, as_of: None };
+        let answer = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedAnswer::of(&answer), Shape::Apps, as_of.as_ref()).await
+        exchange.respond(SerializedResponse::of(&answer), Shape::Apps, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }

@@ -45,7 +45,7 @@ struct Api {
 }
 
 /// A request that has its turn.
-struct Asked {
+struct ApiRequest {
     query: Query,
     form: Form,
     scope: Option<Scope>,
@@ -74,7 +74,7 @@ fn methods() -> MethodFilter {
     MethodFilter::GET.or(MethodFilter::POST)
 }
 
-fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(answer: fn(Asked) -> F) -> MethodRouter<Api> {
+fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(answer: fn(ApiRequest) -> F) -> MethodRouter<Api> {
     on(methods(), move |State(api): State<Api>, request: Request| api.serve(request, answer))
 }
 
@@ -101,7 +101,7 @@ impl Api {
     async fn serve<F: Future<Output = Result<String, Error>>>(
         self,
         request: Request,
-        answer: impl FnOnce(Asked) -> F,
+        answer: impl FnOnce(ApiRequest) -> F,
     ) -> Response {
         let (query, no_headers) = (&self.query, HeaderMap::new());
         let (exchange, deadline) = (Exchange::begin(query, &no_headers), Instant::now() + TIME_MAX);
@@ -110,7 +110,7 @@ impl Api {
             let form = Form::read(request).await?;
             let consistency = super::consistency(query, form.get("consistency"), form.get("after"))?;
             let _turn = self.limit.acquire(&consistency, deadline).await?;
-            let body = answer(Asked { query: query.clone(), form, scope, consistency, deadline }).await?;
+            let body = answer(ApiRequest { query: query.clone(), form, scope, consistency, deadline }).await?;
             query.unread_limit().count(body.into())
         };
         let response = match timeout_at(deadline, body).await.unwrap_or_else(|_| Err(too_long())) {

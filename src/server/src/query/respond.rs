@@ -6,14 +6,14 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour};
-use hourmark_query::cache::responses::{HourKey, SerializedAnswer};
+use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::execute::Query;
-use hourmark_query::promql::Refusal;
+use hourmark_query::promql::PromqlError;
 use hourmark_query::request::time_range::{Cut, Times};
 use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::csv::{Shape, Table};
-use hourmark_query::response::{AsOf, HourAnswer};
+use hourmark_query::response::{AsOf, HourResponse};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,7 +57,7 @@ impl<'a> Exchange<'a> {
     /// `200` with the answer, or `304` if the client has it already. The tag does not cover `as_of`.
     pub async fn respond(
         &self,
-        answer: SerializedAnswer,
+        answer: SerializedResponse,
         shape: Shape,
         as_of: Option<&(impl Serialize + Sync)>,
     ) -> Result<Response, Problem> {
@@ -81,7 +81,7 @@ impl<'a> Exchange<'a> {
         let convert = move || {
             let Table { text, next } = Table::of(&json, shape).expect("answers have their shape");
             let hash = xxh3_128(text.as_bytes());
-            (SerializedAnswer::new(text.into(), hash), next)
+            (SerializedResponse::new(text.into(), hash), next)
         };
         let (answer, next) = self.query.tasks().in_turn(convert).await;
         let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
@@ -97,10 +97,10 @@ impl<'a> Exchange<'a> {
     /// An answer with its `ETag`, and with a body unless the client has that tag.
     fn tagged(
         &self,
-        answer: SerializedAnswer,
+        answer: SerializedResponse,
         is_weak: bool,
         media_type: &'static str,
-        body: impl FnOnce(SerializedAnswer) -> Bytes,
+        body: impl FnOnce(SerializedResponse) -> Bytes,
     ) -> Result<Response, Problem> {
         let is_same = |tag: &&str| *tag == "*" || tag.strip_prefix("W/").unwrap_or(tag).as_bytes() == answer.tag();
         let is_known = self.if_none_match.iter().any(is_same);
@@ -155,8 +155,8 @@ pub async fn answer_hour(
             None => {
                 let (sketch, rollup) = (&query.settings().sketch, &row.stored.rollup);
                 let quantiles = parse_quantiles(key.quantiles.as_deref())?;
-                let answer = HourAnswer::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
-                let answer = SerializedAnswer::of(&answer);
+                let answer = HourResponse::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
+                let answer = SerializedResponse::of(&answer);
                 query.answer_cache().put(key, row.version, &answer);
                 answer
             }
@@ -194,8 +194,8 @@ pub fn refusal(error: &Error) -> Problem {
     match error {
         Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
         Error::InvalidParameter(invalid) => invalid.clone().into(),
-        Error::Promql(Refusal::BadData(why)) => Problem::new(StatusCode::BAD_REQUEST, "bad_data", why),
-        Error::Promql(Refusal::Execution(why)) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", why),
+        Error::Promql(PromqlError::BadData(why)) => Problem::new(StatusCode::BAD_REQUEST, "bad_data", why),
+        Error::Promql(PromqlError::Execution(why)) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", why),
         Error::TimedOut(_) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", error.to_string()),
         Error::Unavailable(reason) => Problem::unavailable(reason.clone(), RETRY_AFTER),
         other => {

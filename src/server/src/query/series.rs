@@ -8,15 +8,15 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::format::AppFilter;
-use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
 use hourmark_query::request::time_range::{RangeText, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::csv::Shape;
-use hourmark_query::response::overview::{Point, SeriesAnswer};
-use hourmark_query::scan::accumulator::Keep;
+use hourmark_query::response::overview::{Point, SeriesResponse};
+use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{Scan, filters};
 use serde::Deserialize;
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub struct SeriesParameters {
     tag = "query",
     params(SeriesParameters),
     responses(
-        (status = 200, description = "The steps that have events", body = SeriesAnswer),
+        (status = 200, description = "The steps that have events", body = SeriesResponse),
         (status = 304, description = "The answer is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
@@ -97,7 +97,7 @@ pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, header
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
         let ask = async |window| {
             let (periods, cut) = range.steps(step, window)?;
-            let scan = Scan { apps: apps.clone(), periods: periods.clone(), keep: Keep::Totals };
+            let scan = Scan { apps: apps.clone(), periods: periods.clone(), keep: Reduction::Totals };
             Ok((query.gather(scan, &consistency).await?, periods, Times::from(&range.period(window)), cut))
         };
         let ((found, as_of), periods, times, cut) = query.in_windows(ask).await.map_err(|error| refusal(&error))?;
@@ -105,7 +105,7 @@ pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, header
             let points = found.totals.iter().filter_map(|(place, rollup)| {
                 Some(Point { times: Times::from(periods.0.get(*place)?), measured: measures.of(rollup) })
             });
-            SerializedAnswer::of(&SeriesAnswer { times, points: points.collect(), cut, as_of: None })
+            SerializedResponse::of(&SeriesResponse { times, points: points.collect(), cut, as_of: None })
         };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(query.tasks().in_turn(write).await, Shape::Series, as_of.as_ref()).await

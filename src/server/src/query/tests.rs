@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use hourmark_model::domain::{Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::HourSelection;
-use hourmark_query::read::message::{Answer, AnswerRow, encode_answer};
+use hourmark_query::read::message::{LeaderResponse, ResponseRow, encode_answer};
 use hourmark_query::response::Numbers;
 use hourmark_query::state::{HourState, Version};
 use hourmark_query::testing::{Fake, LATENESS, Leaders, app};
@@ -492,14 +492,14 @@ async fn a_node_without_the_replica_says_so() {
 #[tokio::test]
 async fn an_answer_that_makes_no_sense_is_not_passed_on() {
     let fake = Fake::new(1);
-    let row = AnswerRow { hour: Hour(HOUR), version: version(), row: None };
-    let damaged = AnswerRow { row: Some(Bytes::from_static(b"no row")), ..row.clone() };
+    let row = ResponseRow { hour: Hour(HOUR), version: version(), row: None };
+    let damaged = ResponseRow { row: Some(Bytes::from_static(b"no row")), ..row.clone() };
     for bytes in [
         Bytes::from_static(b"\x01zzz"),
         Bytes::new(),
-        encode_answer(&Ok(Answer::TooManyHours)),
-        encode_answer(&Ok(Answer::Hours { is_known: true, rows: vec![row], has_more: false })),
-        encode_answer(&Ok(Answer::Hours { is_known: true, rows: vec![damaged], has_more: false })),
+        encode_answer(&Ok(LeaderResponse::TooManyHours)),
+        encode_answer(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![row], has_more: false })),
+        encode_answer(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![damaged], has_more: false })),
         encode_answer(&Err(ReadError::Failed("a row's checksum does not fit".to_owned()))),
     ] {
         fake.set_leaders(Leaders::Send(bytes));
@@ -561,7 +561,7 @@ async fn progress_is_this_nodes_or_else_the_leaders() {
     assert!(fake.answers() == 0);
 
     fake.lose_replica();
-    fake.set_leaders(Leaders::Send(encode_answer(&Ok(Answer::Progress(expected)))));
+    fake.set_leaders(Leaders::Send(encode_answer(&Ok(LeaderResponse::Progress(expected)))));
     assert_eq!(fake.query().progress(PartitionId(0)).await, Some(expected));
     fake.set_leaders(Leaders::Missing);
     assert_eq!(fake.query().progress(PartitionId(0)).await, None);

@@ -7,9 +7,9 @@ use crate::http::{Problem, read_parameters};
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use hourmark_model::domain::{Figure, Window};
+use hourmark_model::domain::{Statistic, Window};
 use hourmark_model::format::{AppFilter, AppRollups, Periods};
-use hourmark_query::cache::responses::SerializedAnswer;
+use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::Error;
 use hourmark_query::execute::Query;
 use hourmark_query::request;
@@ -18,8 +18,8 @@ use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::csv::Shape;
-use hourmark_query::response::overview::{TopAnswer, TopApp};
-use hourmark_query::scan::accumulator::{Keep, Ranking};
+use hourmark_query::response::overview::{TopApp, TopResponse};
+use hourmark_query::scan::accumulator::{Ranking, Reduction};
 use hourmark_query::scan::{Scan, filters};
 use serde::Deserialize;
 use std::time::Duration;
@@ -97,7 +97,7 @@ struct Top {
     range: TimeRange,
     ranking: Ranking,
     measures: Measures,
-    curve: Option<Figure>,
+    curve: Option<Statistic>,
     consistency: Consistency,
 }
 
@@ -108,7 +108,7 @@ struct Top {
     tag = "query",
     params(TopParameters),
     responses(
-        (status = 200, description = "The first apps", body = TopAnswer),
+        (status = 200, description = "The first apps", body = TopResponse),
         (status = 304, description = "The answer is still the one of If-None-Match"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
@@ -121,7 +121,7 @@ pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: 
         let (answer, as_of) =
             query.in_windows(|window| top.answer(&query, window)).await.map_err(|error| refusal(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedAnswer::of(&answer), Shape::Top, as_of.as_ref()).await
+        exchange.respond(SerializedResponse::of(&answer), Shape::Top, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
@@ -137,7 +137,7 @@ impl Top {
         let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
         let ranking = ranking(&given, &measures)?;
         // What the apps are ordered by is to be seen.
-        if let Some(Figure::Quantile(quantile)) = ranking.figure
+        if let Some(Statistic::Quantile(quantile)) = ranking.figure
             && given.by.as_deref().is_none_or(|by| by.starts_with('p'))
             && !measures.quantiles.contains(&quantile)
         {
@@ -157,9 +157,9 @@ impl Top {
         })
     }
 
-    async fn answer(&self, query: &Query, window: Window) -> Result<(TopAnswer, Vec<AsOf>), Error> {
+    async fn answer(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
         let periods = Periods(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
-        let scan = Scan { apps: self.apps.clone(), periods, keep: Keep::Best(self.ranking.clone()) };
+        let scan = Scan { apps: self.apps.clone(), periods, keep: Reduction::TopK(self.ranking.clone()) };
         let (found, as_of) = query.gather(scan, &self.consistency).await?;
         let (now, measures) = (self.ranking.period, &self.measures);
         let change =
@@ -170,7 +170,7 @@ impl Top {
             Some(TopApp { app_id: app.app.to_string(), measured, change: change(app.of(0), app.of(now)), curve })
         });
         let day = self.range.last_day().span();
-        let answer = TopAnswer {
+        let answer = TopResponse {
             times: Times::from(&self.range.period(window)),
             app_count: found.app_count,
             apps: apps.collect(),
@@ -189,7 +189,7 @@ impl Top {
         let Some(figure) = self.curve else { return Ok(Vec::new()) };
         let periods = self.range.last_day();
         let (hours, named) = (0..periods.0.len(), apps.iter().map(|app| AppFilter::named(&app.app)).collect());
-        let (found, _) = query.gather(Scan { apps: named, periods, keep: Keep::Apps }, &self.consistency).await?;
+        let (found, _) = query.gather(Scan { apps: named, periods, keep: Reduction::Apps }, &self.consistency).await?;
         let curve = |app: &AppRollups| {
             let day = found.apps.iter().find(|day| day.app == app.app);
             hours.clone().map(|hour| Some(figure.of(day?.of(hour)?, &query.settings().sketch).value)).collect()
@@ -206,7 +206,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     }
     let figure = (by != "name").then(|| measures.figure("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
-        None => matches!(figure, None | Some(Figure::Below(_) | Figure::Apdex(_))),
+        None => matches!(figure, None | Some(Statistic::Below(_) | Statistic::Apdex(_))),
         Some(order @ ("asc" | "desc")) => order == "asc",
         Some(other) => return Err(Problem::bad_parameter("order", format!("{other:?} is neither asc nor desc"))),
     };

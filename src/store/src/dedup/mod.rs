@@ -20,7 +20,7 @@
 
 pub mod sequence_windows;
 
-use hourmark_model::domain::{Acceptance, Identity, MS_PER_HOUR, TimeLimits, Verdict, Verdicts};
+use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, MS_PER_HOUR, TimeLimits};
 use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
 use hourmark_model::format::{Envelope, Error, PARTS_MAX};
 use sequence_windows::{SequenceWindows, Slot};
@@ -79,27 +79,27 @@ pub struct ProducerSlot {
 
 /// What is remembered of an edge's entry: the answer that it got.
 ///
-/// The offsets of the first attempts, which [`Verdict::Duplicate`] needs, are in the windows of the producers.
+/// The offsets of the first attempts, which [`DedupResult::Duplicate`] needs, are in the windows of the producers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EdgeSlot {
+pub struct IngestNodeSlot {
     /// Offset of the entry.
     pub offset: u64,
     /// Run lengths: an outcome, and how many parts in a row had it.
     pub runs: Vec<(Outcome, u16)>,
 }
 
-/// A [`Verdict`] without its details.
+/// A [`DedupResult`] without its details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// See [`Verdict::Accepted`].
+    /// See [`DedupResult::Accepted`].
     Accepted,
-    /// See [`Verdict::Duplicate`].
+    /// See [`DedupResult::Duplicate`].
     Duplicate,
-    /// See [`Verdict::Reused`].
+    /// See [`DedupResult::Reused`].
     Reused,
-    /// See [`Verdict::Expired`].
+    /// See [`DedupResult::Expired`].
     Expired,
-    /// See [`Verdict::TableFull`].
+    /// See [`DedupResult::TableFull`].
     TableFull,
 }
 
@@ -107,10 +107,10 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// The entry is new.
-    Fresh(Verdicts),
+    Fresh(DedupResults),
     /// The entry is a retry, and gets the verdicts of the first one. None of its parts count again, not even those that were
     /// accepted.
-    Repeated(Verdicts),
+    Repeated(DedupResults),
 }
 
 impl Decision {
@@ -129,7 +129,7 @@ pub struct Identities {
     /// The producers' sequences, by name of the producer.
     pub producers: SequenceWindows<ProducerSlot>,
     /// The edges' entries, by number of the edge (big endian).
-    pub edges: SequenceWindows<EdgeSlot>,
+    pub edges: SequenceWindows<IngestNodeSlot>,
     /// The log's clock: the largest stamp of any entry, ms since the epoch.
     pub clock_ms: u64,
     limits: Limits,
@@ -137,7 +137,7 @@ pub struct Identities {
 
 impl Decision {
     /// The answer to the append.
-    pub fn verdicts(&self) -> &Verdicts {
+    pub fn verdicts(&self) -> &DedupResults {
         match self {
             Decision::Fresh(verdicts) | Decision::Repeated(verdicts) => verdicts,
         }
@@ -145,28 +145,28 @@ impl Decision {
 }
 
 impl ProducerSlot {
-    fn repeat(&self) -> Verdict {
-        Verdict::Duplicate { offset: self.offset, limits: self.limits }
+    fn repeat(&self) -> DedupResult {
+        DedupResult::Duplicate { offset: self.offset, limits: self.limits }
     }
 }
 
-impl EdgeSlot {
-    fn of(verdicts: &Verdicts) -> EdgeSlot {
+impl IngestNodeSlot {
+    fn of(verdicts: &DedupResults) -> IngestNodeSlot {
         let mut runs: Vec<(Outcome, u16)> = Vec::new();
         for verdict in &verdicts.parts {
             let outcome = match verdict {
-                Verdict::Accepted => Outcome::Accepted,
-                Verdict::Duplicate { .. } => Outcome::Duplicate,
-                Verdict::Reused => Outcome::Reused,
-                Verdict::Expired => Outcome::Expired,
-                Verdict::TableFull => Outcome::TableFull,
+                DedupResult::Accepted => Outcome::Accepted,
+                DedupResult::Duplicate { .. } => Outcome::Duplicate,
+                DedupResult::Reused => Outcome::Reused,
+                DedupResult::Expired => Outcome::Expired,
+                DedupResult::TableFull => Outcome::TableFull,
             };
             match runs.last_mut() {
                 Some((last, count)) if *last == outcome => *count += 1,
                 _ => runs.push((outcome, 1)),
             }
         }
-        EdgeSlot { offset: verdicts.offset, runs }
+        IngestNodeSlot { offset: verdicts.offset, runs }
     }
 
     fn outcomes(&self) -> impl Iterator<Item = Outcome> {
@@ -211,37 +211,37 @@ impl Identities {
                 return Decision::Repeated(self.recall(first, &envelope.identities));
             }
             if envelope.edge_sequence < window.floor() {
-                return Decision::Repeated(Verdicts { offset, parts: vec![Verdict::Expired; parts] });
+                return Decision::Repeated(DedupResults { offset, parts: vec![DedupResult::Expired; parts] });
             }
         } else if !self.admit_edge(&edge) {
-            return Decision::Fresh(Verdicts { offset, parts: vec![Verdict::TableFull; parts] });
+            return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
         }
         // The entry is new: each part is decided by its producer's window.
         let verdicts = envelope.identities.iter().map(|identity| match identity {
             Some(identity) => self.judge(offset, identity),
-            None => Verdict::Accepted,
+            None => DedupResult::Accepted,
         });
-        let verdicts = Verdicts { offset, parts: verdicts.collect() };
+        let verdicts = DedupResults { offset, parts: verdicts.collect() };
         // A retry of this entry will be recognised, as long as it is among the edge's newest `edge_span` numbers.
         let hour = self.hour();
         self.edges.see(&edge, hour);
-        self.edges.insert(&edge, envelope.edge_sequence, EdgeSlot::of(&verdicts), offset);
+        self.edges.insert(&edge, envelope.edge_sequence, IngestNodeSlot::of(&verdicts), offset);
         self.edges.raise_floor(&edge, envelope.edge_sequence.saturating_sub(self.limits.edge_span - 1), offset);
         Decision::Fresh(verdicts)
     }
 
     /// The verdicts on a retried entry: those of the first time. A duplicate whose first attempt was forgotten since is expired.
-    fn recall(&self, answer: &EdgeSlot, identities: &[Option<Identity>]) -> Verdicts {
+    fn recall(&self, answer: &IngestNodeSlot, identities: &[Option<Identity>]) -> DedupResults {
         let verdicts = answer.outcomes().zip(identities).map(|(outcome, identity)| match outcome {
-            Outcome::Accepted => Verdict::Accepted,
+            Outcome::Accepted => DedupResult::Accepted,
             Outcome::Duplicate => {
-                identity.as_ref().and_then(|it| self.first(it)).map_or(Verdict::Expired, ProducerSlot::repeat)
+                identity.as_ref().and_then(|it| self.first(it)).map_or(DedupResult::Expired, ProducerSlot::repeat)
             }
-            Outcome::Reused => Verdict::Reused,
-            Outcome::Expired => Verdict::Expired,
-            Outcome::TableFull => Verdict::TableFull,
+            Outcome::Reused => DedupResult::Reused,
+            Outcome::Expired => DedupResult::Expired,
+            Outcome::TableFull => DedupResult::TableFull,
         });
-        Verdicts { offset: answer.offset, parts: verdicts.collect() }
+        DedupResults { offset: answer.offset, parts: verdicts.collect() }
     }
 
     fn first(&self, identity: &Identity) -> Option<&ProducerSlot> {
@@ -262,25 +262,25 @@ impl Identities {
     }
 
     /// The verdict on a part with an identity, which is remembered if it is accepted.
-    fn judge(&mut self, offset: u64, identity: &Identity) -> Verdict {
+    fn judge(&mut self, offset: u64, identity: &Identity) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
         let (sequence, hour) = (identity.sequence.0, self.hour());
         let Some(window) = self.producers.window(producer) else {
             if !self.has_room() {
-                return Verdict::TableFull;
+                return DedupResult::TableFull;
             }
             self.producers.admit(producer, hour);
             self.remember(offset, identity);
-            return Verdict::Accepted;
+            return DedupResult::Accepted;
         };
         if sequence < window.floor() {
-            return Verdict::Expired;
+            return DedupResult::Expired;
         }
         let known = window.get(sequence).cloned();
         self.producers.see(producer, hour);
         match known {
             Some(first) if first.body_hash == identity.body_hash => first.repeat(),
-            Some(_) => Verdict::Reused,
+            Some(_) => DedupResult::Reused,
             None => self.accept_known(offset, identity),
         }
     }
@@ -288,22 +288,22 @@ impl Identities {
     /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new
     /// sequence that would itself be the lowest is refused, because it would be forgotten at once and a retry of it would count
     /// again.
-    fn accept_known(&mut self, offset: u64, identity: &Identity) -> Verdict {
+    fn accept_known(&mut self, offset: u64, identity: &Identity) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
         let window = self.producers.window(producer);
         let full = window.filter(|window| window.count() >= self.limits.sequences_min);
         let lowest = full.and_then(|window| window.lowest());
         if lowest.is_some_and(|lowest| identity.sequence.0 < lowest) {
-            return Verdict::Expired;
+            return DedupResult::Expired;
         }
         if lowest.is_none() && !self.has_room() && self.weight() >= 2 * self.limits.remembered_max {
-            return Verdict::TableFull;
+            return DedupResult::TableFull;
         }
         self.remember(offset, identity);
         if let Some(lowest) = lowest {
             self.producers.raise_floor(producer, lowest.saturating_add(1), offset);
         }
-        Verdict::Accepted
+        DedupResult::Accepted
     }
 
     fn remember(&mut self, offset: u64, identity: &Identity) {
@@ -351,7 +351,7 @@ impl Slot for ProducerSlot {
 // A run of equal outcomes is counted in a `u16`.
 const _: () = assert!(PARTS_MAX <= u16::MAX as usize);
 
-impl Slot for EdgeSlot {
+impl Slot for IngestNodeSlot {
     // A slot takes up to 24 KB, and a chunk has to fit into a chunk of a snapshot (tested).
     const CHUNK_SEQUENCES: u64 = 8;
     const SALT: u8 = b'e';
@@ -371,13 +371,13 @@ impl Slot for EdgeSlot {
         }
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<EdgeSlot, Error> {
+    fn decode(reader: &mut Reader<'_>) -> Result<IngestNodeSlot, Error> {
         let (offset, count) = (reader.varint()?, reader.length()?);
         if count > PARTS_MAX {
             return Err(reader.invalid("number of runs"));
         }
         let runs = (0..count).map(|_| decode_run(reader)).collect::<Result<_, _>>()?;
-        Ok(EdgeSlot { offset, runs })
+        Ok(IngestNodeSlot { offset, runs })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
-use Verdict::{Accepted, Expired, Reused, TableFull};
+use DedupResult::{Accepted, Expired, Reused, TableFull};
 use hourmark_model::domain::{EventTime, ProducerId, Sequence};
 use hourmark_model::format::golden;
 
@@ -31,7 +31,7 @@ impl Log {
         self.identities.decide(self.offset, &header)
     }
 
-    fn send(&mut self, producer: &str, sequence: u64, body_hash: u64) -> Verdict {
+    fn send(&mut self, producer: &str, sequence: u64, body_hash: u64) -> DedupResult {
         let identity = identity(producer, sequence, body_hash);
         let offset = self.offset;
         let decision = self.entry(7, offset, vec![Some(identity)]);
@@ -41,8 +41,8 @@ impl Log {
 
 const LIMITS: TimeLimits = TimeLimits { earliest: EventTime(0), latest: EventTime(300) };
 
-fn repeat(offset: u64) -> Verdict {
-    Verdict::Duplicate { offset, limits: LIMITS }
+fn repeat(offset: u64) -> DedupResult {
+    DedupResult::Duplicate { offset, limits: LIMITS }
 }
 
 fn identity(producer: &str, sequence: u64, body_hash: u64) -> Identity {
@@ -136,12 +136,12 @@ fn an_entry_that_is_appended_again_gets_the_first_answer() {
     let mut log = Log::new();
     let parts = || vec![None, Some(identity("p", 1, 1)), None];
     let first = log.entry(1, 50, parts());
-    assert_eq!(first, Decision::Fresh(Verdicts { offset: 1, parts: vec![Accepted; 3] }));
+    assert_eq!(first, Decision::Fresh(DedupResults { offset: 1, parts: vec![Accepted; 3] }));
     assert_eq!(log.entry(1, 50, parts()), Decision::Repeated(first.verdicts().clone()));
     let second = log.entry(1, 51, parts());
     assert_eq!(second.verdicts().parts, [Accepted, repeat(1), Accepted]);
     let again = log.entry(1, 51, parts());
-    let told = Verdicts { offset: 3, parts: vec![Accepted, repeat(1), Accepted] };
+    let told = DedupResults { offset: 3, parts: vec![Accepted, repeat(1), Accepted] };
     assert_eq!(again, Decision::Repeated(told), "told an offset that the first one lies before");
 }
 
@@ -151,7 +151,7 @@ fn an_entry_that_comes_after_its_edge_has_moved_on_counts_nothing() {
     log.entry(1, 10, vec![None]);
     log.entry(1, 14, vec![None]);
     let late = log.entry(1, 10, vec![None]);
-    assert_eq!(late, Decision::Repeated(Verdicts { offset: 3, parts: vec![Expired] }));
+    assert_eq!(late, Decision::Repeated(DedupResults { offset: 3, parts: vec![Expired] }));
     assert!(matches!(log.entry(1, 11, vec![None]), Decision::Fresh(_)), "within the span");
 }
 
@@ -198,18 +198,23 @@ fn layouts_of_windows_never_change() {
     let mut parts = vec![Accepted; 300];
     parts.extend([repeat(5), Reused, Expired, TableFull]);
     log.identities.edges.admit(b"edge", 5);
-    log.identities.edges.insert(b"edge", 9, EdgeSlot::of(&Verdicts { offset: 70_000, parts: parts.clone() }), 70_000);
+    log.identities.edges.insert(
+        b"edge",
+        9,
+        IngestNodeSlot::of(&DedupResults { offset: 70_000, parts: parts.clone() }),
+        70_000,
+    );
     golden::check("edge-chunk-v1", &log.identities.edges.window(b"edge").unwrap().chunk(1).unwrap().encode());
-    let slots = Chunk::<EdgeSlot>::decode(&golden::read("edge-chunk-v1")).unwrap();
-    assert_eq!(slots, [(1, EdgeSlot::of(&Verdicts { offset: 70_000, parts }))]);
+    let slots = Chunk::<IngestNodeSlot>::decode(&golden::read("edge-chunk-v1")).unwrap();
+    assert_eq!(slots, [(1, IngestNodeSlot::of(&DedupResults { offset: 70_000, parts }))]);
 }
 
 #[test]
 fn the_largest_rows_fit_a_chunk_of_a_snapshot() {
     let verdicts = [Accepted, Reused].into_iter().cycle().take(PARTS_MAX).collect();
     let mut bytes = Vec::new();
-    EdgeSlot::of(&Verdicts { offset: u64::MAX, parts: verdicts }).encode(&mut bytes);
-    let largest = bytes.len() * usize::try_from(EdgeSlot::CHUNK_SEQUENCES).unwrap();
+    IngestNodeSlot::of(&DedupResults { offset: u64::MAX, parts: verdicts }).encode(&mut bytes);
+    let largest = bytes.len() * usize::try_from(IngestNodeSlot::CHUNK_SEQUENCES).unwrap();
     assert!(largest + 1000 < cluster_base::SNAPSHOT_CHUNK_BYTES_MAX, "{largest}");
     let mut bytes = Vec::new();
     ProducerSlot {
@@ -229,7 +234,7 @@ fn a_repeat_of_what_is_forgotten_is_expired() {
     assert_eq!(log.entry(1, 50, twice.clone()).verdicts().parts, [repeat(1)]);
     assert_eq!(log.entry(1, 50, twice.clone()).verdicts().parts, [repeat(1)]);
     log.identities.producers.raise_floor(b"p", 2, 4);
-    assert_eq!(log.entry(1, 50, twice), Decision::Repeated(Verdicts { offset: 2, parts: vec![Expired] }));
+    assert_eq!(log.entry(1, 50, twice), Decision::Repeated(DedupResults { offset: 2, parts: vec![Expired] }));
 }
 
 proptest::proptest! {
@@ -239,7 +244,7 @@ proptest::proptest! {
         let mut sealed = codec::begin(1);
         sealed.extend_from_slice(&bytes);
         let sealed = codec::seal(sealed);
-        let _ = (Chunk::<ProducerSlot>::decode(&sealed), Chunk::<EdgeSlot>::decode(&sealed));
+        let _ = (Chunk::<ProducerSlot>::decode(&sealed), Chunk::<IngestNodeSlot>::decode(&sealed));
         let _ = SequenceWindow::<ProducerSlot>::decode_head(&sealed);
     }
 }

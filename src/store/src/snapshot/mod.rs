@@ -23,7 +23,7 @@ use super::error::{Error, damaged};
 use super::rows::Row;
 use super::state::{Condition, PartitionState, Shared};
 use crate::dedup::sequence_windows::{Owner, SequenceWindow, Slot};
-use crate::dedup::{EdgeSlot, ProducerSlot};
+use crate::dedup::{IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
@@ -59,7 +59,7 @@ pub struct Capture {
     summary: StateSummary,
     overlay: Arc<Mutex<Overlay>>,
     producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
-    edges: BTreeMap<Owner, Arc<SequenceWindow<EdgeSlot>>>,
+    edges: BTreeMap<Owner, Arc<SequenceWindow<IngestNodeSlot>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Their offsets. The row store may have them as they were before an erasure.

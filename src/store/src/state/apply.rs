@@ -23,7 +23,7 @@ use cluster_base::{
 use hourmark_model::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Checkpoint, CheckpointAnswer, CheckpointReader, Entry, EntryBody, Envelope, StoredRollup,
+    Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, StoredRollup,
 };
 use std::io;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl StateMachine for PartitionState {
         self.shared.lock().durable.clone()
     }
 
-    /// The answer is [`hourmark_model::domain::Verdicts`] in postcard for events and commands, a [`CheckpointAnswer`] for a checkpoint, and
+    /// The answer is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a [`CheckpointResult`] for a checkpoint, and
     /// empty for anything else. An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to
     /// every replica and build, so all of them count nothing of it, and the aggregator sets it aside.
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
@@ -170,7 +170,7 @@ impl Shared {
         let is_applied = inner.applies(position.offset, checkpoint.head());
         inner.push(TailEntry { position, bytes, kind: EntryKind::Other });
         if !is_applied {
-            return Begun::Done(CheckpointAnswer::Skipped.encode());
+            return Begun::Done(CheckpointResult::Skipped.encode());
         }
         let erasures = &inner.summary.erasures;
         let command = inner.tail.next_command().filter(|(offset, _)| offset.0 <= checkpoint.head().through);
@@ -248,7 +248,7 @@ impl Shared {
             through: Offset(checkpoint.through),
         });
         self.consumed.send_replace(consumed);
-        Ok(CheckpointAnswer::Applied.encode())
+        Ok(CheckpointResult::Applied.encode())
     }
 }
 

@@ -166,7 +166,7 @@ pub struct Account {
 
 /// Figures of a replica, for status and metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct Gauges {
     /// The newest offset in the stored rollups.
     pub consumed: Option<Offset>,
     /// The newest offset that survives a power cut.
@@ -350,10 +350,10 @@ impl PartitionState {
     }
 
     /// Figures for status and metrics.
-    pub fn figures(&self) -> Figures {
+    pub fn figures(&self) -> Gauges {
         let inner = self.shared.lock();
         let oldest = inner.tail.oldest_events();
-        Figures {
+        Gauges {
             consumed: inner.summary.offset(),
             durable: inner.durable.position.map(|position| position.offset),
             applied: inner.applied(),

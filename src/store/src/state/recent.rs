@@ -48,7 +48,7 @@ impl Amount {
 #[derive(Debug, Default)]
 pub struct Recent {
     /// Each app has at least one row, and they are ascending by hour.
-    apps: BTreeMap<AppId, Vec<Kept>>,
+    apps: BTreeMap<AppId, Vec<CachedRow>>,
     /// The rows that changed since the last [`Recent::take`].
     dirty: Amount,
     /// The rows that are being written out.
@@ -59,7 +59,7 @@ pub struct Recent {
 
 /// A row in memory. Both flags are set if the row changes again while it is written.
 #[derive(Debug)]
-struct Kept {
+struct CachedRow {
     hour: Hour,
     row: RecentRow,
     /// Changed since the last [`Recent::take`].
@@ -107,7 +107,7 @@ impl Recent {
         move |hour| rows.binary_search_by_key(&hour, |kept| kept.hour).ok().map(|place| &rows[place].row)
     }
 
-    fn rows(&self, app: &AppId) -> &[Kept] {
+    fn rows(&self, app: &AppId) -> &[CachedRow] {
         self.apps.get(app).map_or(&[], Vec::as_slice)
     }
 
@@ -152,7 +152,7 @@ impl Recent {
                     }
                     (kept.row, kept.is_dirty) = (row, true);
                 }
-                Err(_) => rows.push(Kept { hour, row, is_dirty: true, is_writing: false }),
+                Err(_) => rows.push(CachedRow { hour, row, is_dirty: true, is_writing: false }),
             }
         }
         if rows.len() > known {

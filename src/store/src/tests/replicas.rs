@@ -5,8 +5,8 @@ use super::world::{Event, Log, PlainPart, Replica, events};
 use crate::dedup::Limits;
 use bytes::Bytes;
 use cluster_base::{Payload, StateMachine};
-use hourmark_model::domain::{MS_PER_HOUR, Verdict};
-use hourmark_model::format::{CheckpointAnswer, EventsEntry};
+use hourmark_model::domain::{DedupResult, MS_PER_HOUR};
+use hourmark_model::format::{CheckpointResult, EventsEntry};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +73,7 @@ struct PlainIdentities {
 }
 
 impl PlainIdentities {
-    fn verdicts(&mut self, offset: u64, entry: &EventsEntry) -> Option<Vec<Verdict>> {
+    fn verdicts(&mut self, offset: u64, entry: &EventsEntry) -> Option<Vec<DedupResult>> {
         if self.edges.contains_key(&(entry.edge, entry.edge_sequence)) {
             return None;
         }
@@ -83,16 +83,16 @@ impl PlainIdentities {
             match self.producers.get(&key) {
                 None => {
                     self.producers.insert(key, (identity.body_hash, offset));
-                    Verdict::Accepted
+                    DedupResult::Accepted
                 }
                 Some((hash, first)) if *hash == identity.body_hash => {
-                    Verdict::Duplicate { offset: *first, limits: identity.limits }
+                    DedupResult::Duplicate { offset: *first, limits: identity.limits }
                 }
-                Some(_) => Verdict::Reused,
+                Some(_) => DedupResult::Reused,
             }
         };
         let mut judge = judge;
-        Some(entry.parts.iter().map(|part| part.identity.as_ref().map_or(Verdict::Accepted, &mut judge)).collect())
+        Some(entry.parts.iter().map(|part| part.identity.as_ref().map_or(DedupResult::Accepted, &mut judge)).collect())
     }
 }
 
@@ -144,7 +144,7 @@ impl Run {
                 if let Some(stale) = self.last_checkpoint.clone() {
                     let offset = self.log.push_checkpoint(&stale);
                     self.log.feed(&self.replicas[0]);
-                    assert_eq!(self.log.checkpoint_answer(offset), CheckpointAnswer::Skipped);
+                    assert_eq!(self.log.checkpoint_answer(offset), CheckpointResult::Skipped);
                 }
             }
             Step::WriteOut(replica) => {
@@ -200,7 +200,7 @@ impl Run {
         replica.state.check(&checkpoint).unwrap();
         let offset = self.log.push_checkpoint(&checkpoint);
         self.log.feed(&self.replicas[0]);
-        assert_eq!(self.log.checkpoint_answer(offset), CheckpointAnswer::Applied);
+        assert_eq!(self.log.checkpoint_answer(offset), CheckpointResult::Applied);
         self.last_checkpoint = Some(checkpoint);
     }
 

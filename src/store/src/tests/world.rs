@@ -10,11 +10,11 @@ use cluster_base::environment::{Clock, Environment, SystemEntropy, TaskRunner, T
 use cluster_base::{Committed, LogPosition, NodeId, Offset, PartitionId, Payload, SnapshotChunks, StateMachine, Term};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{
-    AppId, EventTime, Hour, Identity, ProducerId, Quarter, ResponseTime, Rollup, Sequence, SketchConfig, TimeLimits,
-    Verdicts,
+    AppId, DedupResults, EventTime, Hour, Identity, ProducerId, QuarterHour, ResponseTime, Rollup, Sequence,
+    SketchConfig, TimeLimits,
 };
 use hourmark_model::format::{
-    AppFilter, AppRollups, Batch, BatchBuilder, Checkpoint, CheckpointAnswer, Entry, EventsEntry, Part, Periods,
+    AppFilter, AppRollups, Batch, BatchBuilder, Checkpoint, CheckpointResult, Entry, EventsEntry, Part, Periods,
     Quarantined, ScanSelection, Tally,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,8 +180,8 @@ impl Log {
         for (entry, known) in self.entries.iter().zip(&mut self.answers).skip(from) {
             let answer = replica.state.apply(entry.clone()).unwrap();
             let known = known.get_or_insert_with(|| answer.clone());
-            let again = CheckpointAnswer::decode(&answer);
-            if CheckpointAnswer::decode(known) == Ok(CheckpointAnswer::Applied) && again.is_ok() {
+            let again = CheckpointResult::decode(&answer);
+            if CheckpointResult::decode(known) == Ok(CheckpointResult::Applied) && again.is_ok() {
                 // A replica whose state has the checkpoint already skips it.
                 continue;
             }
@@ -189,13 +189,13 @@ impl Log {
         }
     }
 
-    pub fn verdicts(&self, offset: Offset) -> Verdicts {
+    pub fn verdicts(&self, offset: Offset) -> DedupResults {
         let answer = self.answers[usize::try_from(offset.0).unwrap()].as_ref().unwrap();
         postcard::from_bytes(answer).unwrap()
     }
 
-    pub fn checkpoint_answer(&self, offset: Offset) -> CheckpointAnswer {
-        CheckpointAnswer::decode(self.answers[usize::try_from(offset.0).unwrap()].as_ref().unwrap()).unwrap()
+    pub fn checkpoint_answer(&self, offset: Offset) -> CheckpointResult {
+        CheckpointResult::decode(self.answers[usize::try_from(offset.0).unwrap()].as_ref().unwrap()).unwrap()
     }
 
     /// The checkpoint of the entries after `base` up to `through`, as an aggregator would make it on `replica`.
@@ -269,7 +269,8 @@ impl Log {
         let hours: BTreeSet<Hour> = self.model.rollups.keys().map(|(_, hour)| *hour).collect();
         for (every, reads_max) in [(1, 4096), (3, 2)] {
             let hours: Vec<Hour> = hours.iter().copied().step_by(every).collect();
-            let periods = Periods(hours.iter().map(|hour| Quarter::of(*hour)..Quarter::of(Hour(hour.0 + 1))).collect());
+            let periods =
+                Periods(hours.iter().map(|hour| QuarterHour::of(*hour)..QuarterHour::of(Hour(hour.0 + 1))).collect());
             let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
             let (mut selection, mut found) = (ScanSelection { apps, after: None, periods, reads_max }, Vec::new());
             loop {

@@ -6,7 +6,7 @@
 
 use super::latency::Latencies;
 use super::spawn::Cluster;
-use super::wire::{self, Answer, Protection, Wire};
+use super::wire::{self, Protection, Response, Wire};
 use bytes::Bytes;
 use cluster::environment::Backoff;
 use futures::future::try_join_all;
@@ -28,7 +28,7 @@ pub trait Work {
     fn request(&self, connection: usize, index: usize, host: &str, head: &mut Vec<u8>) -> Bytes;
 
     /// Takes an answer; an error ends the run.
-    fn answer(&self, index: usize, answer: &Answer, latency: Duration) -> Outcome;
+    fn answer(&self, index: usize, answer: &Response, latency: Duration) -> Outcome;
 }
 
 /// How to send requests.
@@ -146,7 +146,7 @@ impl<W: Work> Run<'_, W> {
         target: &mut ServerConnection,
         connection: usize,
         index: usize,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Response, Failure> {
         let begun = Instant::now();
         let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
@@ -188,7 +188,7 @@ impl ServerConnection {
         server: &str,
         protection: &Protection,
         request: impl FnOnce(&str, &mut Vec<u8>) -> Bytes,
-    ) -> std::io::Result<Answer> {
+    ) -> std::io::Result<Response> {
         let wire = match &mut self.wire {
             Some(wire) => wire,
             none => none.insert(Wire::connect(server, protection).await?),
@@ -217,7 +217,7 @@ mod tests {
             Bytes::new()
         }
 
-        fn answer(&self, index: usize, answer: &Answer, _: Duration) -> Outcome {
+        fn answer(&self, index: usize, answer: &Response, _: Duration) -> Outcome {
             self.0.borrow_mut().push((index, String::from_utf8(answer.body.to_vec()).unwrap()));
             Ok(())
         }

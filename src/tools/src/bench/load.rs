@@ -5,7 +5,7 @@ use super::body::{self, Body};
 use super::drive::{Drive, TIMEOUT, Work};
 use super::spawn::Cluster;
 use super::truth::Truth;
-use super::wire::Answer;
+use super::wire::Response;
 use super::workload::Event;
 use bytes::Bytes;
 use hourmark_cli::body_format::BodyFormat;
@@ -109,7 +109,7 @@ impl Work for Sending<'_> {
         body.clone()
     }
 
-    fn answer(&self, index: usize, answer: &Answer, _: Duration) -> Outcome {
+    fn answer(&self, index: usize, answer: &Response, _: Duration) -> Outcome {
         let body = &self.load.bodies[index];
         let receipt = serde_json::from_slice::<Receipt>(&answer.body).ok().filter(|_| answer.status == 200);
         match receipt {

@@ -6,7 +6,7 @@ use super::load::{Load, bar, drain};
 use super::random::{Random, Zipf};
 use super::report::latency_rows;
 use super::spawn::{Cluster, Spawn};
-use super::wire::Answer;
+use super::wire::Response;
 use super::workload::{Workload, rate};
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy};
@@ -143,7 +143,7 @@ impl Arguments {
         let questions = self.questions(&apps)?;
         let rate = self.rate.map(|rate| rate as f64);
         let drive = Drive::new(cluster, usize::from(self.connections), rate)?;
-        let asking = Asking { questions, answers: RefCell::default() };
+        let asking = QueryDriver { questions, answers: RefCell::default() };
         // A first round opens the connections and fills the caches.
         let warm_up = Drive { rate: None, ..drive.clone() };
         warm_up.run(&asking, 0..asking.questions.len(), Some(self.duration / 5)).await?;
@@ -216,19 +216,19 @@ async fn apps(client: &Client) -> Result<Vec<App>, Failure> {
 }
 
 /// The questions, and what their answers were, by kind.
-struct Asking {
+struct QueryDriver {
     questions: Vec<(usize, String)>,
-    answers: RefCell<[Answers; 3]>,
+    answers: RefCell<[Responses; 3]>,
 }
 
 #[derive(Default)]
-struct Answers {
+struct Responses {
     latencies: Latencies,
     bytes: u64,
     empty: u64,
 }
 
-impl Work for Asking {
+impl Work for QueryDriver {
     fn request(&self, _: usize, index: usize, host: &str, head: &mut Vec<u8>) -> Bytes {
         let (_, path) = &self.questions[index % self.questions.len()];
         for part in ["GET ", path, " HTTP/1.1\r\nhost: ", host, "\r\n\r\n"] {
@@ -237,7 +237,7 @@ impl Work for Asking {
         Bytes::new()
     }
 
-    fn answer(&self, index: usize, answer: &Answer, latency: Duration) -> Outcome {
+    fn answer(&self, index: usize, answer: &Response, latency: Duration) -> Outcome {
         let (kind, path) = &self.questions[index % self.questions.len()];
         let answers = &mut self.answers.borrow_mut()[*kind];
         match answer.status {
@@ -274,7 +274,7 @@ struct KindReport {
     latency: Summary,
 }
 
-impl Asking {
+impl QueryDriver {
     fn report(self, elapsed: Duration, retries: u64) -> Report {
         let (mut all, mut kinds) = (Latencies::default(), Vec::new());
         for (kind, mut answers) in KINDS.into_iter().zip(self.answers.into_inner()) {
@@ -322,12 +322,12 @@ mod tests {
 
     #[test]
     fn answers_are_counted_by_kind() {
-        let asking = Asking { questions: vec![(0, "/a".into()), (2, "/b".into())], answers: RefCell::default() };
+        let asking = QueryDriver { questions: vec![(0, "/a".into()), (2, "/b".into())], answers: RefCell::default() };
         for (index, status) in [(0, 200), (1, 200), (2, 404)] {
-            let answer = Answer { status, body: Bytes::from_static(b"12345") };
+            let answer = Response { status, body: Bytes::from_static(b"12345") };
             asking.answer(index, &answer, Duration::from_millis(3)).unwrap();
         }
-        assert!(asking.answer(0, &Answer { status: 400, body: Bytes::new() }, Duration::ZERO).is_err());
+        assert!(asking.answer(0, &Response { status: 400, body: Bytes::new() }, Duration::ZERO).is_err());
         let report = asking.report(Duration::from_secs(3), 0);
         assert_eq!(report.questions_per_second, 1.0);
         let kinds: Vec<_> = report.kinds.iter().map(|kind| (kind.kind, kind.questions, kind.empty)).collect();

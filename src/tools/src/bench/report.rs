@@ -2,7 +2,7 @@
 
 use super::latency::Summary;
 use super::process::Usage;
-use super::verify::Verdict;
+use super::verify::Verification;
 use hourmark_cli::body_format::BodyFormat;
 use hourmark_cli::output::{Format, Row, measures};
 use serde::Serialize;
@@ -51,7 +51,7 @@ pub struct Report {
     /// Time to write and sync 64 KiB on the nodes' disk, before the run.
     pub fsync: Option<Summary>,
     /// Result of the comparison of all answers with what was sent; none with --no-verify.
-    pub verified: Option<Verdict>,
+    pub verified: Option<Verification>,
 }
 
 /// What a node has used.
@@ -148,7 +148,7 @@ mod tests {
             written_bytes_per_event: Some(0.9),
             disk_bytes_per_event: None,
             fsync: None,
-            verified: Some(Verdict { rollups: 7, ..Verdict::default() }),
+            verified: Some(Verification { rollups: 7, ..Verification::default() }),
         };
         let text = report.text(Format::Table);
         for part in ["acked events/s", " 2000\n", "partitions", "node 1 CPU s", "ack p50 ms", "rollups wrong"] {

@@ -2,7 +2,7 @@
 
 use super::drive::{Drive, Work};
 use super::truth::{Expected, Truth};
-use super::wire::Answer;
+use super::wire::Response;
 use bytes::Bytes;
 use hourmark_cli::failure::{Exit, Failure, Outcome};
 use hourmark_client::encode;
@@ -22,7 +22,7 @@ const HOURS_MAX: u32 = 10_000;
 
 /// The result of the comparison.
 #[derive(Debug, Default, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct Verdict {
+pub struct Verification {
     /// Number of rollups that were exactly right.
     pub rollups: u64,
     /// Number of events in them.
@@ -34,7 +34,7 @@ pub struct Verdict {
 }
 
 /// Asks for all hours of all apps and compares them.
-pub async fn verify(drive: &Drive, apps: &[String], truth: Truth) -> Result<Verdict, Failure> {
+pub async fn verify(drive: &Drive, apps: &[String], truth: Truth) -> Result<Verification, Failure> {
     let mut questions = Vec::new();
     for app in 0..apps.len() {
         let mut hours = truth.hours(app);
@@ -42,7 +42,7 @@ pub async fn verify(drive: &Drive, apps: &[String], truth: Truth) -> Result<Verd
         let last = hours.last().unwrap_or(first);
         questions.extend((first.0..=last.0).step_by(HOURS_MAX as usize).map(|from| (app, Hour(from), last)));
     }
-    let check = Check { apps, questions, state: RefCell::new((truth, Verdict::default())) };
+    let check = Check { apps, questions, state: RefCell::new((truth, Verification::default())) };
     drive.run(&check, 0..check.questions.len(), None).await?;
     let (mut truth, mut verdict) = check.state.into_inner();
     for (app, name) in apps.iter().enumerate() {
@@ -55,7 +55,7 @@ struct Check<'a> {
     apps: &'a [String],
     /// For each question: the app, the first hour to ask for, and the last hour of the app.
     questions: Vec<(usize, Hour, Hour)>,
-    state: RefCell<(Truth, Verdict)>,
+    state: RefCell<(Truth, Verification)>,
 }
 
 #[derive(Deserialize)]
@@ -93,7 +93,7 @@ impl Work for Check<'_> {
         Bytes::new()
     }
 
-    fn answer(&self, index: usize, answer: &Answer, _: Duration) -> Outcome {
+    fn answer(&self, index: usize, answer: &Response, _: Duration) -> Outcome {
         let app = self.questions[index].0;
         let name = &self.apps[app];
         let page = match answer.status {
@@ -124,7 +124,7 @@ impl Work for Check<'_> {
     }
 }
 
-impl Verdict {
+impl Verification {
     fn differ(&mut self, app: &str, hour: Hour, difference: &str) {
         self.wrong += 1;
         if self.differences.len() < TOLD_MAX {
@@ -178,22 +178,22 @@ mod tests {
         )
     }
 
-    fn check(rows: &[String]) -> Verdict {
+    fn check(rows: &[String]) -> Verification {
         let apps = ["a".to_owned()];
         let mut truth = Truth::new(1);
         for value in [3_000_000, 1_500_000] {
             truth.add(Event { app: 0, time: EventTime(0), value: ResponseTime(value) });
         }
-        let state = RefCell::new((truth, Verdict::default()));
+        let state = RefCell::new((truth, Verification::default()));
         let check = Check { apps: &apps, questions: vec![(0, Hour(0), Hour(0))], state };
         let body = format!(r#"{{"hours":[{}]}}"#, rows.join(",")).into();
-        check.answer(0, &Answer { status: 200, body }, Duration::ZERO).unwrap();
+        check.answer(0, &Response { status: 200, body }, Duration::ZERO).unwrap();
         check.state.into_inner().1
     }
 
     #[test]
     fn equal_is_equal_and_every_difference_is_told() {
-        assert_eq!(check(&[row(2, 4.5, 2.25)]), Verdict { rollups: 1, events: 2, ..Verdict::default() });
+        assert_eq!(check(&[row(2, 4.5, 2.25)]), Verification { rollups: 1, events: 2, ..Verification::default() });
         for (row, told) in [
             (row(3, 4.5, 2.25), "a 1970-01-01T00:00:00Z: count 3 instead of 2"),
             (row(2, 4.500_000_000_000_001, 2.25), "a 1970-01-01T00:00:00Z: sum_ms 4.500000000000001 instead of 4.5"),

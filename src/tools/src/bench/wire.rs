@@ -26,7 +26,7 @@ pub struct Wire {
 
 /// An answer.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     /// The HTTP status.
     pub status: u16,
     /// The body.
@@ -71,7 +71,7 @@ impl Wire {
 
     /// Sends a request and reads its answer. `head` ends with an empty line and contains the length of the body. After an
     /// error the connection must not be used again.
-    pub async fn ask(&mut self, head: &mut Vec<u8>, body: &[u8]) -> io::Result<Answer> {
+    pub async fn ask(&mut self, head: &mut Vec<u8>, body: &[u8]) -> io::Result<Response> {
         timeout(ANSWER_TIMEOUT, async {
             if body.len() <= COPIED_BYTES_MAX {
                 head.extend_from_slice(body);
@@ -96,7 +96,7 @@ impl Wire {
         self.stream.write_all(body).await
     }
 
-    async fn answer(&mut self) -> io::Result<Answer> {
+    async fn answer(&mut self) -> io::Result<Response> {
         let (status, head_bytes, body_bytes) = loop {
             if let Some(head) = parse_head(&self.received)? {
                 break head;
@@ -108,7 +108,7 @@ impl Wire {
             self.read().await?;
         }
         self.received.advance(head_bytes);
-        Ok(Answer { status, body: self.received.split_to(body_bytes).freeze() })
+        Ok(Response { status, body: self.received.split_to(body_bytes).freeze() })
     }
 
     async fn read(&mut self) -> io::Result<()> {

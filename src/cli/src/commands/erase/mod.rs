@@ -11,7 +11,7 @@ use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
 use clap::ArgGroup;
 use file::FileHours;
-use hourmark_api::{AppRange, EraseAnswer, EraseRequest};
+use hourmark_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Method, encode, join_tokens};
 use std::path::PathBuf;
 
@@ -84,7 +84,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         }
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || found.events == 0 {
-            return arguments.show(&EraseAnswer { dry_run: confirmation.dry_run, ..found });
+            return arguments.show(&EraseResponse { dry_run: confirmation.dry_run, ..found });
         }
         confirmation.ask(&found)?;
     }
@@ -138,7 +138,7 @@ impl Arguments {
         Ok(())
     }
 
-    fn show(&self, answer: &EraseAnswer) -> Outcome {
+    fn show(&self, answer: &EraseResponse) -> Outcome {
         let mut table = Table::new(["apps", "hours", "events"]);
         table.rows.push([answer.apps, answer.hours, answer.events].map(|count| count.to_string()).into());
         match self.output.format() {
@@ -163,8 +163,8 @@ async fn send(
     requests: &[Request],
     dry_run: bool,
     flags: &Confirmation,
-) -> Result<EraseAnswer, Failure> {
-    let mut all = EraseAnswer { dry_run, ..EraseAnswer::default() };
+) -> Result<EraseResponse, Failure> {
+    let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
             tell(format_args!("{} part {number} of {}", if dry_run { "counting" } else { "erasing" }, requests.len()));
@@ -173,7 +173,7 @@ async fn send(
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let answer: EraseAnswer = client.change_once(method, &path, &body, &new_key(), flags.timeout).await?;
+        let answer: EraseResponse = client.change_once(method, &path, &body, &new_key(), flags.timeout).await?;
         all.apps += answer.apps;
         all.hours += answer.hours;
         all.events += answer.events;

@@ -5,7 +5,7 @@
 use super::Arguments;
 use crate::failure::{Exit, Failure};
 use crate::output::times::{Cut, Step};
-use crate::queries::client::{Asker, unreadable};
+use crate::queries::client::{QueryClient, unreadable};
 use crate::queries::flags::{Parameters, Range};
 use crate::queries::row::Row;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -29,8 +29,8 @@ pub struct Found {
 }
 
 /// At least one rollup.
-pub async fn rollups(asker: &Asker<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
-    let (question, Range { from, to, last, tz }) = (Question { asker, arguments }, &arguments.range);
+pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
+    let (question, Range { from, to, last, tz }) = (RangeQuery { asker, arguments }, &arguments.range);
     // An empty time, as of a variable that is not set, counts as not given.
     let is_fixed = from.iter().chain(to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
@@ -54,26 +54,26 @@ pub async fn rollups(asker: &Asker<'_>, arguments: &Arguments, step: Step) -> Re
 }
 
 /// What to say of a cut, and how to do without it if there are quarters.
-pub async fn note(asker: &Asker<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
+pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
     let note = arguments.range.clock().cut(cut);
     match step {
         Step::Quarter if cut.is_in_hours() => format!(
             "note: some of these hours have no quarters, so this is in hours {}",
             arguments.range.clock().range(&cut.answered)
         ),
-        Step::Hour if arguments.range.last.is_none() && (Question { asker, arguments }).has_whole_total().await => {
+        Step::Hour if arguments.range.last.is_none() && (RangeQuery { asker, arguments }).has_whole_total().await => {
             note + "\nThere are quarters of an hour for this very range: --step 15m, or --step total"
         }
         _ => note,
     }
 }
 
-struct Question<'a> {
-    asker: &'a Asker<'a>,
+struct RangeQuery<'a> {
+    asker: &'a QueryClient<'a>,
     arguments: &'a Arguments,
 }
 
-impl Question<'_> {
+impl RangeQuery<'_> {
     /// All hours with events, page by page.
     async fn hours(&self, quantiles: Option<String>) -> Result<Found, Failure> {
         let mut all = Found::default();

@@ -11,7 +11,7 @@ use crate::output::screen::Screen;
 use crate::output::times::{Cut, Step};
 use crate::output::{Format, Output};
 use crate::process::tell;
-use crate::queries::client::{Asker, Asking};
+use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Measures, Range};
 use crate::queries::hints;
 use show::View;
@@ -51,7 +51,7 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: Asking,
+    asking: QueryFlags,
 }
 
 /// Asks and prints the answer.
@@ -65,7 +65,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         (Some(_), Some(_)) => return Err(Failure::new(Exit::Usage, "--compare is of totals: leave out --step")),
         (step, None) => step.unwrap_or(Step::Hour),
     };
-    let (asker, clock) = (Asker::new(&arguments.asking)?, range.clock());
+    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let found = match fetch::rollups(&asker, arguments, step).await {
         Err(Failure { exit: exit @ Exit::NotFound, message }) => {
             return Err(Failure::new(exit, message + &hints::for_app(&asker, app, &clock).await));

@@ -3,7 +3,7 @@
 use super::fetch::Found;
 use crate::failure::Failure;
 use crate::output::screen::Screen;
-use crate::output::statistics::{Figure, decimals};
+use crate::output::statistics::{Statistic, decimals};
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::{Clock, Cut, Step, Times};
 use crate::output::{Format, Table, chart, json, table};
@@ -58,7 +58,7 @@ impl View<'_> {
         if rows[0].state.is_some() {
             columns.push(Column::left("state", 3, rows.iter().map(|row| row.state.clone().unwrap_or_default())));
         }
-        columns.extend(Figure::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
+        columns.extend(Statistic::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
         let title = screen.wrap(&format!("{app} by {} ({}), times in ms", step.noun(), clock.zone()));
         let table = title + &table::text(&names, &columns, screen);
@@ -66,7 +66,7 @@ impl View<'_> {
         if !screen.has_charts {
             return table;
         }
-        let figure = Figure::quantile(rows[0].quantiles.last().map_or(0.5, |quantile| quantile.q));
+        let figure = Statistic::quantile(rows[0].quantiles.last().map_or(0.5, |quantile| quantile.q));
         let points: Vec<_> =
             rows.iter().filter_map(|row| Some((clock.place(&row.from, *step), figure.of(row)?))).collect();
         let title = format!("{} in ms by {}", figure.title(rows[0]), step.noun());
@@ -76,7 +76,7 @@ impl View<'_> {
     /// A line for each figure.
     fn total(&self, row: &Row) -> String {
         let View { app, clock, screen, .. } = self;
-        let (figures, before) = (Figure::all(&[row]), row.change.as_ref().map(|change| &change.before));
+        let (figures, before) = (Statistic::all(&[row]), row.change.as_ref().map(|change| &change.before));
         let times: Vec<_> = figures.iter().map(|figure| figure.of(row).filter(|_| figure.is_time())).collect();
         let decimals = decimals(times.iter().flatten().copied());
         let values = |title, of| Column::right(title, NEEDED, figures.iter().map(|figure| figure.cell(of, decimals)));
@@ -108,11 +108,11 @@ impl View<'_> {
 }
 
 /// Between what a share is sure to be, unless it is exact.
-fn bounds(figure: Figure, row: &Row) -> Option<String> {
+fn bounds(figure: Statistic, row: &Row) -> Option<String> {
     let (low, high) = match figure {
-        Figure::Below => row.below.as_ref().map(|below| (below.share_low, below.share_high))?,
-        Figure::Budget => row.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
-        Figure::Apdex => row.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
+        Statistic::Below => row.below.as_ref().map(|below| (below.share_low, below.share_high))?,
+        Statistic::Budget => row.slo.as_ref().map(|slo| (slo.spent_low, slo.spent_high))?,
+        Statistic::Apdex => row.apdex.as_ref().map(|apdex| (apdex.low, apdex.high))?,
         _ => return None,
     };
     let (low, high) = (figure.text(low, 0), figure.text(high, 0));

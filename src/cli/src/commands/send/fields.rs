@@ -3,7 +3,7 @@
 use crate::process::quoted;
 use hourmark_model::domain::AppId;
 use hourmark_model::zone::Zone;
-use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, Unit, Voice};
+use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Unit};
 
 /// What is not given is found in the input, or asked for.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -45,7 +45,7 @@ fn app(text: &str) -> Result<String, String> {
 impl Fields {
     pub fn mapping(&self) -> Mapping {
         let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
-        Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: Voice::Flags }
+        Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: OptionStyle::Flags }
     }
 
     /// These, and what the input has shown of its dates and numbers.

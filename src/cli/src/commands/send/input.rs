@@ -6,7 +6,7 @@ use super::pipe::{Stop, is_stop};
 use super::source::Source;
 use crate::failure::{Exit, Failure};
 use crate::process::{quoted, tell};
-use hourmark_readers::{ColumnsChange, HEAD_BYTES, PARQUET_MAGIC, Plan, Unread, recognise};
+use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan, recognise};
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
@@ -52,7 +52,7 @@ pub fn name_of(path: Option<&Path>) -> String {
 
 /// The plan for an input, or the one message about it. `has_more`: it is text that goes on after the lines that were judged.
 pub fn plan_or_failure(
-    recognised: Result<Plan, Unread>,
+    recognised: Result<Plan, DetectError>,
     name: &str,
     fields: &Fields,
     has_more: bool,
@@ -60,7 +60,7 @@ pub fn plan_or_failure(
     match recognised {
         Ok(plan) => Ok(plan),
         Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
-        Err(Unread { message, plan }) => {
+        Err(DetectError { message, plan }) => {
             let hint = match plan {
                 Some(_) => "\nIf later lines are better, --keep-going reads on.",
                 None if has_more => "; if NDJSON follows these first lines, --keep-going reads on to it",
@@ -72,7 +72,7 @@ pub fn plan_or_failure(
 }
 
 /// Why a live input of so many lines is not read yet, if that is worth saying.
-pub fn waiting(recognised: &Result<Plan, Unread>, name: &str, lines: usize) -> Option<String> {
+pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize) -> Option<String> {
     match recognised {
         Ok(plan) => plan.vague.as_ref().map(|field| {
             format!(
@@ -114,7 +114,7 @@ impl Input {
 }
 
 /// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
-fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, Unread>)> {
+fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
     let (mapping, mut head, mut tried, mut has_told) = (fields.mapping(), Vec::new(), 0, false);
     loop {
         let missing = HEAD_BYTES - head.len();

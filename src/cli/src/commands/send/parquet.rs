@@ -1,7 +1,7 @@
 //! Reads a Parquet file as the rows of a CSV, so that its columns are chosen and read like those of any table.
 
 use hourmark_model::domain::EventTime;
-use hourmark_readers::{HEAD_BYTES, Mapping, Plan, Unread, recognise};
+use hourmark_readers::{DetectError, HEAD_BYTES, Mapping, Plan, recognise};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::DataType;
@@ -60,7 +60,7 @@ impl Rows {
     }
 
     /// Recognises the columns. Returns the rows from the start, of which only those columns are decoded that events are made of.
-    pub fn recognise(mut self, mapping: &Mapping) -> io::Result<(Rows, Result<Plan, Unread>)> {
+    pub fn recognise(mut self, mapping: &Mapping) -> io::Result<(Rows, Result<Plan, DetectError>)> {
         let mut head = Vec::new();
         (&mut self).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
         let recognised = match recognise(&head, head.len() < HEAD_BYTES, mapping) {
@@ -68,7 +68,7 @@ impl Rows {
                 plan.name = if plan.name == "CSV" { "Parquet".to_owned() } else { format!("{} in Parquet", plan.name) };
                 Ok(plan)
             }
-            Err(unread) => Err(Unread { message: unread.message.replacen("be CSV", "be Parquet", 1), ..unread }),
+            Err(unread) => Err(DetectError { message: unread.message.replacen("be CSV", "be Parquet", 1), ..unread }),
         };
         let rows = Rows::of(self.file, |column| recognised.as_ref().ok().is_none_or(|plan| plan.layout.uses(column)));
         Ok((rows, recognised))

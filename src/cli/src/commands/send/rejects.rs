@@ -65,16 +65,16 @@ impl Written {
 }
 
 /// Writes refused lines as they were, below the header of their table, so that the file can be mended and sent alone.
-pub struct AsTheyWere {
+pub struct RejectedLines {
     pub file: Written,
     pub layout: Layout,
     /// Refused lines that wait for the answers to earlier ones.
     waiting: BTreeMap<u64, Vec<u8>>,
 }
 
-impl AsTheyWere {
-    pub fn new(file: Written) -> AsTheyWere {
-        AsTheyWere { file, layout: Layout::default(), waiting: BTreeMap::new() }
+impl RejectedLines {
+    pub fn new(file: Written) -> RejectedLines {
+        RejectedLines { file, layout: Layout::default(), waiting: BTreeMap::new() }
     }
 
     /// Keeps the lines of a body that its receipt lists.

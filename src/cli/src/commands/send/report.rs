@@ -4,7 +4,7 @@ use super::advice::RUNS_MAX;
 use super::chunk::Body;
 use super::ledger::{Ledger, Totals};
 use super::lines::Lines;
-use super::rejects::{AsTheyWere, Written};
+use super::rejects::{RejectedLines, Written};
 use crate::failure::Outcome;
 use crate::output::{Format, Table, json};
 use crate::process::tell;
@@ -29,7 +29,7 @@ pub struct Report {
     started: Instant,
     /// Takes the reasons instead of stderr.
     reasons: Option<Written>,
-    as_they_were: Option<AsTheyWere>,
+    as_they_were: Option<RejectedLines>,
     /// Refused lines for stderr so far. On a terminal only the first few are shown.
     shown: u64,
     /// The kinds of warnings that were printed.
@@ -60,7 +60,7 @@ impl Report {
             is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),
             reasons,
-            as_they_were: as_they_were.map(AsTheyWere::new),
+            as_they_were: as_they_were.map(RejectedLines::new),
             shown: 0,
             warned: Vec::new(),
             input: None,

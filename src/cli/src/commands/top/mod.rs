@@ -5,11 +5,11 @@ mod show;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::output::screen::Screen;
-use crate::output::statistics::Figure;
+use crate::output::statistics::Statistic;
 use crate::output::times::Times;
 use crate::output::{Format, Output, json};
 use crate::process::tell;
-use crate::queries::client::{Asker, Asking, unreadable};
+use crate::queries::client::{QueryClient, QueryFlags, unreadable};
 use crate::queries::flags::{Compare, Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::hints;
 use serde_json::value::RawValue;
@@ -59,7 +59,7 @@ pub struct Arguments {
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
-    asking: Asking,
+    asking: QueryFlags,
 }
 
 impl Arguments {
@@ -77,10 +77,10 @@ impl Arguments {
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, .. } = arguments;
-    let (asker, clock) = (Asker::new(&arguments.asking)?, range.clock());
+    let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
     let shown = by.strip_suffix("_change").unwrap_or(by);
-    let shown = if Figure::named(shown).is_some() { shown } else { "p99" };
+    let shown = if Statistic::named(shown).is_some() { shown } else { "p99" };
     let has_curves = format == Format::Table && screen.has_charts && *limit <= CURVES_MAX && compare.is_none();
     let size = vec![("limit", Some(limit.to_string())), ("curve", has_curves.then(|| shown.to_owned()))];
     let answer: Box<RawValue> =

@@ -1,7 +1,7 @@
 //! A ranking as CSV, or as a table with bars and curves. Pure.
 
 use crate::output::screen::Screen;
-use crate::output::statistics::{Figure, decimals};
+use crate::output::statistics::{Statistic, decimals};
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::{Clock, Cut, Times};
 use crate::output::{Table, as_text, chart, table};
@@ -66,9 +66,10 @@ impl View<'_> {
 
     /// The figure of the ranking is the last number, with its change and its charts beside it. The first `apps` rows are ranked.
     fn columns(&self, rows: &[&Row], apps: usize, is_compared: bool) -> Vec<Column> {
-        let (mut figures, changed) = (Figure::all(rows), self.by.strip_suffix("_change"));
-        let highest = figures.iter().copied().rfind(|figure| matches!(figure, Figure::Median | Figure::Quantile(_)));
-        let ranked = Figure::named(changed.unwrap_or(self.by)).or(highest).unwrap_or(Figure::Median);
+        let (mut figures, changed) = (Statistic::all(rows), self.by.strip_suffix("_change"));
+        let highest =
+            figures.iter().copied().rfind(|figure| matches!(figure, Statistic::Median | Statistic::Quantile(_)));
+        let ranked = Statistic::named(changed.unwrap_or(self.by)).or(highest).unwrap_or(Statistic::Median);
         figures.retain(|figure| *figure != ranked);
         let mut columns: Vec<_> = figures.iter().map(|figure| figure.column(rows, self.has_quantiles)).collect();
         let before: Vec<_> = rows.iter().map(|row| row.change.as_ref().map(|change| &change.before)).collect();

@@ -3,11 +3,11 @@
 use super::{Lowering, NO_SUBQUERIES, absent_labels, bare, grouping, ms};
 use crate::promql::aggregation::{Order, Reduce};
 use crate::promql::catalog::{DISTRIBUTION, Kind, ns};
-use crate::promql::limits::{Refusal, bad};
+use crate::promql::limits::{PromqlError, bad};
 use crate::promql::plan::{Function, Node};
 use crate::promql::selector::Selector;
 use crate::promql::series::{APP, Labels};
-use hourmark_model::domain::{Figure, Quantile};
+use hourmark_model::domain::{Quantile, Statistic};
 use promql_parser::parser::{Call, Expr};
 
 const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, ln, log2, log10, \
@@ -16,7 +16,7 @@ const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_
                          quantile, stddev, stdvar, sum";
 
 impl Lowering {
-    pub(super) fn call(&mut self, call: &Call) -> Result<Node, Refusal> {
+    pub(super) fn call(&mut self, call: &Call) -> Result<Node, PromqlError> {
         let (name, arguments) = (call.func.name, call.args.args.iter().map(|tree| &**tree).collect::<Vec<_>>());
         match (name, &arguments[..]) {
             ("time", []) => {
@@ -47,7 +47,7 @@ impl Lowering {
         }
     }
 
-    fn of_each_sample(&mut self, name: &str, arguments: &[&Expr]) -> Result<Node, Refusal> {
+    fn of_each_sample(&mut self, name: &str, arguments: &[&Expr]) -> Result<Node, PromqlError> {
         let numbers: Result<Vec<_>, _> = arguments.iter().skip(1).map(|tree| self.number(tree)).collect();
         let Some(function) = function(name, numbers.as_deref().unwrap_or_default()) else {
             return if name.starts_with("clamp") { numbers.and(unsupported(name)) } else { unsupported(name) };
@@ -58,7 +58,7 @@ impl Lowering {
         Ok(Node::Each(function, Box::new(within)))
     }
 
-    fn over_time(&mut self, reduce: Reduce, range: &Expr) -> Result<Node, Refusal> {
+    fn over_time(&mut self, reduce: Reduce, range: &Expr) -> Result<Node, PromqlError> {
         let Expr::MatrixSelector(matrix) = bare(range) else { return bad(NO_SUBQUERIES) };
         let node = self.selector(&matrix.vs)?;
         let range = promql_parser::util::display_duration(&matrix.range);
@@ -73,17 +73,17 @@ impl Lowering {
     }
 
     /// The figure that a function of histograms stands for.
-    fn figure(&mut self, name: &str, parameters: &[&Expr]) -> Result<Figure, Refusal> {
+    fn figure(&mut self, name: &str, parameters: &[&Expr]) -> Result<Statistic, PromqlError> {
         match (name, parameters) {
-            ("histogram_count", []) => Ok(Figure::Count),
-            ("histogram_sum", []) => Ok(Figure::Sum),
-            ("histogram_avg", []) => Ok(Figure::Average),
+            ("histogram_count", []) => Ok(Statistic::Count),
+            ("histogram_sum", []) => Ok(Statistic::Sum),
+            ("histogram_avg", []) => Ok(Statistic::Average),
             ("histogram_quantile", [quantile]) => match Quantile::new(self.number(quantile)?) {
-                Some(quantile) => Ok(Figure::Quantile(quantile)),
+                Some(quantile) => Ok(Statistic::Quantile(quantile)),
                 None => bad("a quantile is a number from 0 to 1: write 0.99 for p99"),
             },
             ("histogram_fraction", [from, to]) => match (self.number(from)? <= 0.0, ns(self.number(to)?)) {
-                (true, Some(ns)) => Ok(Figure::Below(ns)),
+                (true, Some(ns)) => Ok(Statistic::Below(ns)),
                 _ => bad(
                     "a share is from 0 to so many seconds: for slow events write 1 - histogram_fraction(0, 0.3, ...)",
                 ),
@@ -93,7 +93,7 @@ impl Lowering {
     }
 
     /// A figure of the distribution, which `sum` merges over apps and `sum_over_time` over windows.
-    fn distribution(&mut self, figure: Figure, tree: &Expr) -> Result<Node, Refusal> {
+    fn distribution(&mut self, figure: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
         let otherwise = || {
             bad(format!(
                 "histogram_* takes {DISTRIBUTION}, without rate and buckets; sum merges apps and sum_over_time windows: \
@@ -161,7 +161,7 @@ fn function(name: &str, numbers: &[f64]) -> Option<Function> {
     })
 }
 
-fn unsupported<T>(name: &str) -> Result<T, Refusal> {
+fn unsupported<T>(name: &str) -> Result<T, PromqlError> {
     let instead = match name {
         "rate" | "irate" | "increase" | "resets" => {
             "these metrics are no counters, but figures of a window. Write sum_over_time(hourmark_responses[1d]) for the \

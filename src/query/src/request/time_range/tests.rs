@@ -23,7 +23,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
 }
 
 /// From the month to the minute.
-fn short(period: &Range<Quarter>) -> String {
+fn short(period: &Range<QuarterHour>) -> String {
     format!("{} {}", &period.start.to_string()[5..16], &period.end.to_string()[5..16])
 }
 

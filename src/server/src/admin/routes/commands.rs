@@ -4,7 +4,7 @@ use super::state::RETRY_AFTER;
 use crate::admin::eraser::{CommandError, Eraser};
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, StatusCode, Uri};
-use hourmark_api::EraseAnswer;
+use hourmark_api::EraseResponse;
 use hourmark_model::domain::{Erased, ProducerId, Selection};
 use hourmark_model::format::Command;
 use serde::Deserialize;
@@ -43,12 +43,12 @@ pub async fn give(
     selection: Selection,
     dry_run: bool,
     key: Option<ProducerId>,
-) -> Result<EraseAnswer, Problem> {
+) -> Result<EraseResponse, Problem> {
     let command = if dry_run { Command::Count(selection) } else { Command::Erase(selection) };
     let outcome = eraser.give(command, key).await?;
     let Erased { apps, hours, events } = outcome.erased;
     let pending_nodes = outcome.pending_nodes.into_iter().map(|node| node.0).collect();
-    Ok(EraseAnswer {
+    Ok(EraseResponse {
         apps,
         hours,
         events,

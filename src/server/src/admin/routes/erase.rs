@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, Uri};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use cluster::SecretHash;
-use hourmark_api::{EraseAnswer, EraseRequest, RANGES_MAX};
+use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, Hour, Selection};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ struct AppsParameters {
         ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
@@ -84,7 +84,7 @@ async fn erase_app(
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<EraseAnswer>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
     let AppParameters { from, to, dry_run } = commands::parameters(&uri)?;
     let (app, hours) = (app(&name)?, hours(from, to)?);
@@ -105,7 +105,7 @@ async fn erase_app(
         ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
@@ -117,7 +117,7 @@ async fn erase_apps(
     audit: Audit,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Json<EraseAnswer>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let AppsParameters { prefix, all, from, to, dry_run } = commands::parameters(&uri)?;
     if prefix.is_some() == flag("all", all.as_deref())? {
         return Err(Problem::bad_parameter("prefix", "give either a prefix, or all=true"));
@@ -139,7 +139,7 @@ async fn erase_apps(
         ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseAnswer),
+        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
@@ -152,7 +152,7 @@ async fn erase_ranges(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<EraseAnswer>, Problem> {
+) -> Result<Json<EraseResponse>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {

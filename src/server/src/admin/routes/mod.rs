@@ -22,7 +22,7 @@ use axum::routing::{delete, get, put};
 use axum::{Json, Router};
 use cluster::{NodeId, PartitionId, PartitionStatus};
 use futures::future::join_all;
-use hourmark_api::{ClusterAnswer, DigestAnswer, NodeAnswer, PartitionAnswer, QuarantineAnswer};
+use hourmark_api::{ClusterResponse, DigestResponse, NodeResponse, PartitionResponse, QuarantineResponse};
 use hourmark_metrics::Metrics;
 use serde::Serialize;
 use state::{Admin, RETRY_AFTER};
@@ -60,7 +60,8 @@ struct Api;
 
 /// A state in one word.
 #[derive(Debug, Serialize, ToSchema)]
-struct StateAnswer {
+#[schema(as = StateAnswer)]
+struct StateResponse {
     /// `ok` or `ready`.
     #[schema(example = "ok")]
     status: &'static str,
@@ -68,33 +69,33 @@ struct StateAnswer {
 
 /// Whether the process is alive.
 #[utoipa::path(get, path = "/healthz", tag = "operation", responses(
-    (status = 200, description = "It does", body = StateAnswer)
+    (status = 200, description = "It does", body = StateResponse)
 ))]
-async fn health() -> Json<StateAnswer> {
-    Json(StateAnswer { status: "ok" })
+async fn health() -> Json<StateResponse> {
+    Json(StateResponse { status: "ok" })
 }
 
 /// Whether this node serves reads and writes.
 #[utoipa::path(get, path = "/readyz", tag = "operation", responses(
-    (status = 200, description = "It does", body = StateAnswer),
+    (status = 200, description = "It does", body = StateResponse),
     (status = 503, description = "`not_ready`, with the reason", body = Problem, content_type = "application/problem+json")
 ))]
-async fn readiness(State(admin): State<Admin>) -> Result<Json<StateAnswer>, Problem> {
+async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Problem> {
     match admin.source.ready() {
-        Ok(()) => Ok(Json(StateAnswer { status: "ready" })),
+        Ok(()) => Ok(Json(StateResponse { status: "ready" })),
         Err(reason) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason).retry_after(RETRY_AFTER)),
     }
 }
 
 /// The cluster, as this node knows it.
 #[utoipa::path(get, path = "/v1/cluster", tag = "operation", responses(
-    (status = 200, description = "Nodes, partitions and settings", body = ClusterAnswer)
+    (status = 200, description = "Nodes, partitions and settings", body = ClusterResponse)
 ))]
-async fn cluster(State(admin): State<Admin>) -> Json<ClusterAnswer> {
+async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
     let status = admin.source.status();
     let progress = join_all(status.partitions.iter().map(|partition| admin.source.progress(partition.id))).await;
     let partitions = status.partitions.into_iter().zip(progress).map(|(status, progress)| partition(status, progress));
-    let nodes = status.nodes.into_iter().map(|node| NodeAnswer {
+    let nodes = status.nodes.into_iter().map(|node| NodeResponse {
         id: node.id.0,
         name: node.name,
         http_addr: node.http_address,
@@ -104,7 +105,7 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterAnswer> {
         feature_level: node.build.as_ref().map(|build| build.feature_level),
         version: node.build.map(|build| build.version),
     });
-    Json(ClusterAnswer {
+    Json(ClusterResponse {
         cluster_id: status.cluster_id.to_string(),
         node_id: status.node.0,
         feature_level: Some(status.feature_level),
@@ -116,9 +117,9 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterAnswer> {
     })
 }
 
-fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionAnswer {
+fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionResponse {
     let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
-    PartitionAnswer {
+    PartitionResponse {
         id: status.id.0,
         leader: status.leader.map(|node| node.0),
         replicas: ids(status.replicas),
@@ -137,22 +138,22 @@ fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionAn
 ///
 /// Replicas with the same consumed offset must have the same digest.
 #[utoipa::path(get, path = "/v1/digest", tag = "operation", responses(
-    (status = 200, description = "By partition", body = DigestAnswer),
+    (status = 200, description = "By partition", body = DigestResponse),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
-async fn digest(State(admin): State<Admin>) -> Result<Json<DigestAnswer>, Problem> {
+async fn digest(State(admin): State<Admin>) -> Result<Json<DigestResponse>, Problem> {
     let partitions = admin.source.digests().await.map_err(unreadable)?;
-    Ok(Json(DigestAnswer { node_id: admin.source.status().node.0, partitions }))
+    Ok(Json(DigestResponse { node_id: admin.source.status().node.0, partitions }))
 }
 
 /// The entries that could not be aggregated.
 #[utoipa::path(get, path = "/v1/quarantine", tag = "operation", responses(
-    (status = 200, description = "By partition and offset", body = QuarantineAnswer),
+    (status = 200, description = "By partition and offset", body = QuarantineResponse),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
-async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineAnswer>, Problem> {
+async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineResponse>, Problem> {
     let entries = admin.source.quarantined(ENTRIES_MAX).await.map_err(unreadable)?;
-    Ok(Json(QuarantineAnswer { entries }))
+    Ok(Json(QuarantineResponse { entries }))
 }
 
 /// The bytes of an entry that could not be aggregated.
@@ -210,8 +211,8 @@ mod tests {
     use axum::http::Request;
     use bytes::Bytes;
     use cluster::{ClusterId, NodeStatus, Offset, Status, Term};
-    use hourmark_api::{Digest, QuarantinedEntry, SettingsAnswer};
-    use hourmark_metrics::Figures;
+    use hourmark_api::{Digest, QuarantinedEntry, SettingsResponse};
+    use hourmark_metrics::Gauges;
     use serde_json::json;
 
     /// A node of one partition that is ready or not.
@@ -228,7 +229,7 @@ mod tests {
                 http_address: "127.0.0.1:3600".to_owned(),
                 cluster_address: "127.0.0.1:3601".to_owned(),
                 alive: true,
-                standing: cluster::Standing::Active,
+                standing: cluster::NodeState::Active,
                 build: Some(cluster::Build::default()),
             };
             let partition = |id, leader| PartitionStatus {
@@ -252,16 +253,16 @@ mod tests {
             }
         }
 
-        fn settings(&self) -> SettingsAnswer {
-            SettingsAnswer { relative_accuracy: 0.01, lateness_ms: 5, partitions: 2, replication_factor: 3 }
+        fn settings(&self) -> SettingsResponse {
+            SettingsResponse { relative_accuracy: 0.01, lateness_ms: 5, partitions: 2, replication_factor: 3 }
         }
 
         async fn disk_used_bytes(&self) -> Option<u64> {
             Some(8192)
         }
 
-        fn security(&self) -> hourmark_api::SecurityAnswer {
-            hourmark_api::SecurityAnswer::default()
+        fn security(&self) -> hourmark_api::SecurityResponse {
+            hourmark_api::SecurityResponse::default()
         }
 
         fn ready(&self) -> Result<(), String> {
@@ -310,8 +311,8 @@ mod tests {
             format!("busiest{{prefix=\"{prefix}\"}} {apps_max}\n")
         }
 
-        async fn figures(&self) -> Figures {
-            Figures { log_bytes: 4242, ..Figures::default() }
+        async fn figures(&self) -> Gauges {
+            Gauges { log_bytes: 4242, ..Gauges::default() }
         }
     }
 

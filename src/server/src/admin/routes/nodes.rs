@@ -9,7 +9,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
 use cluster::NodeId;
-use hourmark_api::{NodeChange, Standing};
+use hourmark_api::{NodeChange, NodeState};
 use serde::Deserialize;
 
 /// Parameters of a removal.
@@ -99,7 +99,7 @@ pub(super) async fn remove(
     }
     audit.begin(&format!("remove node {id}{}", if force { " by force" } else { "" }), false).await?;
     match admin.source.remove_node(id).await {
-        Ok(true) => Ok(Json(NodeChange { id: id.0, standing: Standing::Left })),
+        Ok(true) => Ok(Json(NodeChange { id: id.0, standing: NodeState::Left })),
         Ok(false) if is_member => Err(last_node(id)),
         Ok(false) => Err(unknown_node(id)),
         Err(reason) => Err(Problem::unavailable(reason, RETRY_AFTER)),
@@ -110,7 +110,7 @@ async fn set_draining(admin: &Admin, audit: &Audit, id: NodeId, drains: bool) ->
     if admin.source.status().nodes.iter().all(|node| node.id != id) {
         return Err(unknown_node(id));
     }
-    let standing = if drains { Standing::Draining } else { Standing::Active };
+    let standing = if drains { NodeState::Draining } else { NodeState::Active };
     audit.begin(&format!("{} node {id}", if drains { "drain" } else { "stop draining" }), false).await?;
     match admin.source.drain_node(id, drains).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing })),

@@ -3,7 +3,7 @@
 use super::columnar::Parquet;
 use super::row::{Cell, Row};
 use crate::http::Problem;
-use hourmark_model::domain::{Quarter, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{QuarterHour, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{AppRollups, Periods};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
@@ -74,7 +74,7 @@ impl File {
         // All rows have the same columns, and a file has them even if it gets no row.
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
-        let any = Row { app: "", period: Quarter(0)..Quarter(1), measured: measures.of(&any) };
+        let any = Row { app: "", period: QuarterHour(0)..QuarterHour(1), measured: measures.of(&any) };
         let writer = match format {
             Format::Csv => Writer::Csv((any.names().join(",") + "\r\n").into_bytes()),
             Format::Ndjson => Writer::Ndjson(Vec::new()),

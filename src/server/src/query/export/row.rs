@@ -1,6 +1,6 @@
 //! A row of an export, and its columns in the formats that have some.
 
-use hourmark_model::domain::Quarter;
+use hourmark_model::domain::QuarterHour;
 use hourmark_query::request::measures::Measured;
 use hourmark_query::response::milliseconds::Milliseconds;
 use std::ops::Range;
@@ -8,7 +8,7 @@ use std::ops::Range;
 /// The numbers of an app in a period.
 pub struct Row<'a> {
     pub app: &'a str,
-    pub period: Range<Quarter>,
+    pub period: Range<QuarterHour>,
     pub measured: Measured,
 }
 
@@ -16,7 +16,7 @@ pub struct Row<'a> {
 #[derive(Debug, Clone, Copy)]
 pub enum Cell<'a> {
     Text(&'a str),
-    Time(Quarter),
+    Time(QuarterHour),
     Count(u64),
     Ms(Milliseconds),
     Share(f64),

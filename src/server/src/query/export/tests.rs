@@ -7,7 +7,7 @@ use crate::http::testing::{Seen, ask, send};
 use crate::query::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, Response, Version};
-use hourmark_model::domain::{EventTime, Hour, Quarter, Window};
+use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
 use hourmark_query::testing::{Fake, Leaders};
 use http_body_util::BodyExt as _;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
@@ -101,7 +101,9 @@ async fn parquet_has_every_row_once_across_pages_and_groups() {
 async fn one_hour_without_quarters_makes_it_one_of_whole_hours_from_the_start() {
     let mut fake = fake();
     fake.window = Window::Quarter;
-    [0, 3].into_iter().for_each(|place| fake.record_in("new", Quarter(Quarter::of(Hour(HOUR - 1)).0 + place), MS));
+    [0, 3]
+        .into_iter()
+        .for_each(|place| fake.record_in("new", QuarterHour(QuarterHour::of(Hour(HOUR - 1)).0 + place), MS));
     let range = "from=2026-11-22T19:30&to=2026-11-22T21";
     let seen = export(&fake, &format!("{range}&prefix=new")).await;
     assert!(lines(&seen)[1].starts_with("new,2026-11-22 19:30:00,2026-11-22 21:00:00,1,"), "{seen:?}");

@@ -2,11 +2,11 @@
 //!
 //! They go by each app's first and last hour, and read no rollup. So they may have an app that has only a gap in the range.
 
-use super::{Asked, too_long};
+use super::{ApiRequest, too_long};
 use hourmark_model::domain::AppId;
 use hourmark_model::format::{AppFilter, AppHours, AppSelection};
 use hourmark_query::error::Error;
-use hourmark_query::promql::{APP, LISTED_MAX, Labels, Refusal, SELECTORS_MAX, Selector};
+use hourmark_query::promql::{APP, LISTED_MAX, Labels, PromqlError, SELECTORS_MAX, Selector};
 use hourmark_query::request::APPS_MAX;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -14,20 +14,20 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// `/api/v1/series`.
-pub async fn series(asked: Asked) -> Result<String, Error> {
+pub async fn series(asked: ApiRequest) -> Result<String, Error> {
     if asked.form.get("match[]").is_none() {
-        return Err(Refusal::BadData("parameter match[]: is missing".to_owned()).into());
+        return Err(PromqlError::BadData("parameter match[]: is missing".to_owned()).into());
     }
     asked.list(true, |kinds, app| kinds.iter().map(|kind| kind.clone().with(APP, app)).collect()).await
 }
 
 /// `/api/v1/labels`.
-pub async fn labels(asked: Asked) -> Result<String, Error> {
+pub async fn labels(asked: ApiRequest) -> Result<String, Error> {
     asked.list(false, |kinds, _| kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).collect()).await
 }
 
 /// `/api/v1/label/{name}/values`.
-pub async fn values(asked: Asked, name: String) -> Result<String, Error> {
+pub async fn values(asked: ApiRequest, name: String) -> Result<String, Error> {
     if name == APP {
         return asked.list(true, |_, app| vec![app.to_owned()]).await;
     }
@@ -45,7 +45,7 @@ struct List<T> {
     warnings: Option<[&'static str; 1]>,
 }
 
-impl Asked {
+impl ApiRequest {
     /// Lists the `items` of each selector's series and apps. Unless they `differ` by app, one app of a selector is enough.
     async fn list<T: Ord + Serialize + Send + 'static>(
         &self,
@@ -73,19 +73,19 @@ impl Asked {
         }
         if all.len() > room && limit.is_none() {
             let why = format!("this lists more than {LISTED_MAX}: give a limit, or select apps in match[]");
-            return Err(Refusal::Execution(why).into());
+            return Err(PromqlError::Execution(why).into());
         }
         let warnings = (all.len() > room).then_some(["results truncated due to limit"]);
         let list = move || List { status: "success", data: all.into_iter().take(room).collect(), warnings };
         Ok(self.query.tasks().in_turn(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }
 
-    async fn selectors(&self) -> Result<Vec<Selector>, Refusal> {
+    async fn selectors(&self) -> Result<Vec<Selector>, PromqlError> {
         let texts: Vec<_> = self.form.all("match[]").map(str::to_owned).collect();
         let expressions: usize = texts.iter().map(|text| text.matches('~').count()).sum();
         match texts.len() {
             0 => Ok(vec![Selector::all()]),
-            count if count.max(expressions) > SELECTORS_MAX => Err(Refusal::BadData(format!(
+            count if count.max(expressions) > SELECTORS_MAX => Err(PromqlError::BadData(format!(
                 "match[] takes at most {SELECTORS_MAX} selectors and regular expressions"
             ))),
             _ => self.query.tasks().in_turn(move || texts.iter().map(|text| Selector::parse(text)).collect()).await,

@@ -1,6 +1,6 @@
 //! Carries out a query: a scan for each selector, with all computing off the async threads.
 
-use super::{Asked, too_long};
+use super::{ApiRequest, too_long};
 use futures::TryStreamExt as _;
 use hourmark_model::domain::Window;
 use hourmark_query::error::{Error, InvalidParameter};
@@ -10,13 +10,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// `/api/v1/query`.
-pub async fn instant(asked: Asked) -> Result<String, Error> {
+pub async fn instant(asked: ApiRequest) -> Result<String, Error> {
     let time = asked.form.time("time")?.unwrap_or_else(|| asked.query.conditions().now().0 as i64);
     asked.run(Steps::instant(time), Shape::Instant).await
 }
 
 /// `/api/v1/query_range`.
-pub async fn range(asked: Asked) -> Result<String, Error> {
+pub async fn range(asked: ApiRequest) -> Result<String, Error> {
     let start = asked.form.time("start")?.ok_or_else(|| missing("start"))?;
     let end = asked.form.time("end")?.ok_or_else(|| missing("end"))?;
     let step = asked.form.duration("step")?.ok_or_else(|| missing("step"))?;
@@ -27,7 +27,7 @@ fn missing(name: &'static str) -> InvalidParameter {
     InvalidParameter::new(name, "is missing")
 }
 
-impl Asked {
+impl ApiRequest {
     async fn run(&self, steps: Steps, shape: Shape) -> Result<String, Error> {
         let text = self.form.get("query").ok_or_else(|| missing("query"))?.to_owned();
         let plan = Arc::new(self.query.tasks().in_turn(move || Plan::parse(&text)).await?);

@@ -5,7 +5,7 @@ use crate::http::testing::{Seen, ask, send};
 use crate::query::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
-use hourmark_model::domain::{EventTime, Hour, NS_PER_MS, Quarter, ResponseTime, Rollup, Window};
+use hourmark_model::domain::{EventTime, Hour, NS_PER_MS, QuarterHour, ResponseTime, Rollup, Window};
 use hourmark_query::promql::DISTRIBUTION;
 use hourmark_query::testing::{Fake, Leaders};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -141,7 +141,7 @@ async fn each_step_of_a_range_is_answered_by_itself() {
 async fn quarters_are_the_windows_where_all_hours_have_them() {
     let mut fake = fake();
     (fake.window, fake.now) = (Window::Quarter, EventTime(11_300 * HOUR));
-    [0, 1, 1].iter().for_each(|place| fake.record_in("a", Quarter(Quarter::of(Hour(11)).0 + place), 1));
+    [0, 1, 1].iter().for_each(|place| fake.record_in("a", QuarterHour(QuarterHour::of(Hour(11)).0 + place), 1));
     check(&fake, "query", &[("hourmark_responses", "a=2"), ("sum_over_time(hourmark_responses[30m])", "a=3")]).await;
     let seen = post(&fake, "query_range?start=36000&end=39600&step=3600", r#"hourmark_responses{app_id="a"}"#).await;
     assert_eq!(short(&seen), "a=3,3");

@@ -4,7 +4,7 @@ use super::Router as _;
 use crate::http::testing::{ask, send};
 use axum::body::Body;
 use axum::http::{Request, header};
-use hourmark_model::domain::{EventTime, Hour, Quarter, Window};
+use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window};
 use hourmark_query::testing::{Fake, Leaders};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -127,7 +127,7 @@ async fn quarters_answer_parts_of_hours_and_hours_without_them_say_so() {
     let mut fake = fake();
     fake.window = Window::Quarter;
     fake.record("a", HOUR - 2, MS);
-    (0..8).for_each(|step| fake.record_in("a", Quarter(Quarter::of(Hour(HOUR - 1)).0 + step), MS << step));
+    (0..8).for_each(|step| fake.record_in("a", QuarterHour(QuarterHour::of(Hour(HOUR - 1)).0 + step), MS << step));
     for path in ["/v1/apps/a/summary?", "/v1/top?", "/v1/series?step=day&app_id=a&"] {
         for (range, sum_ms, is_cut) in [
             ("from=2026-11-22T19:30&to=2026-11-22T20:15", 28.0, false),

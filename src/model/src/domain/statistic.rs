@@ -8,7 +8,7 @@ const TOLERABLE: u64 = 4;
 
 /// A number of a rollup. Response times are in ms.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub enum Figure {
+pub enum Statistic {
     /// How many events.
     Count,
     /// Their sum.
@@ -34,7 +34,7 @@ pub struct Bounded {
     pub high: f64,
 }
 
-impl Figure {
+impl Statistic {
     /// Its value in a rollup that is not empty.
     pub fn of(self, rollup: &Rollup, config: &SketchConfig) -> Bounded {
         let exactly = |value| Bounded { value, low: value, high: value };
@@ -43,15 +43,15 @@ impl Figure {
             Bounded { value: share(below.count), low: share(below.low), high: share(below.high) }
         };
         match self {
-            Figure::Count => exactly(rollup.count() as f64),
-            Figure::Sum => exactly(ms_from_ns(rollup.sum_ns())),
-            Figure::Average => exactly(rollup.average_ms()),
-            Figure::Quantile(quantile) => {
+            Statistic::Count => exactly(rollup.count() as f64),
+            Statistic::Sum => exactly(ms_from_ns(rollup.sum_ns())),
+            Statistic::Average => exactly(rollup.average_ms()),
+            Statistic::Quantile(quantile) => {
                 let estimate = rollup.quantile(quantile, config);
                 Bounded { value: estimate.value_ms, low: estimate.low_ms, high: estimate.high_ms }
             }
-            Figure::Below(ns) => shares(rollup.below(ResponseTime(ns), config), rollup.count()),
-            Figure::Apdex(ns) => {
+            Statistic::Below(ns) => shares(rollup.below(ResponseTime(ns), config), rollup.count()),
+            Statistic::Apdex(ns) => {
                 let up_to = |ns: u64| rollup.below(ResponseTime(ns.saturating_add(1)), config);
                 let (one, other) = (up_to(ns), up_to(ns.saturating_mul(TOLERABLE)));
                 let both =

@@ -100,16 +100,16 @@ impl Account {
 
 /// What one request may do. The default has no limits.
 #[derive(Debug, Default)]
-pub struct Allowance {
+pub struct RequestQuota {
     account: Option<Arc<Account>>,
     /// Its share of the key's bytes in flight, given back when it is dropped.
     bytes: u64,
 }
 
-impl Allowance {
+impl RequestQuota {
     /// That of a request with this key.
-    pub fn of(account: Option<Arc<Account>>) -> Allowance {
-        Allowance { account, bytes: 0 }
+    pub fn of(account: Option<Arc<Account>>) -> RequestQuota {
+        RequestQuota { account, bytes: 0 }
     }
 
     /// The apps that it may touch; `None` for all.
@@ -182,7 +182,7 @@ impl Allowance {
     }
 }
 
-impl Drop for Allowance {
+impl Drop for RequestQuota {
     fn drop(&mut self) {
         self.release(self.bytes);
     }
@@ -202,7 +202,7 @@ pub(crate) mod tests {
     #[test]
     fn bytes_are_shared_by_the_requests_of_a_key_until_they_end() {
         let account = account(Quota { bytes_in_flight: Some(100), ..Quota::default() });
-        let (mut first, mut second) = (Allowance::of(account.clone()), Allowance::of(account));
+        let (mut first, mut second) = (RequestQuota::of(account.clone()), RequestQuota::of(account));
         assert_eq!((first.hold(60), second.hold(40)), (Ok(()), Ok(())));
         assert!(matches!(second.hold(1), Err(Denied::OverQuota { .. })));
         drop(first);

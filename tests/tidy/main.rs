@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot read the sources fails")]
 
+mod released_interface;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

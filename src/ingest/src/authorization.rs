@@ -1,12 +1,12 @@
 //! Holds the events of a request against the scope and the quotas of its key, and against the cluster's limit of apps.
 
 use super::request::Request;
-use hourmark_auth::{Allowance, Denied, KnownApps};
+use hourmark_auth::{Denied, KnownApps, RequestQuota};
 use hourmark_model::format::Batch;
 use hourmark_readers::Rejections;
 
 /// Counts the request if it may be stored. It is refused as a whole, so that a retry with another key has the same events.
-pub async fn check(request: &Request, allowance: &Allowance, known: Option<&KnownApps>) -> Result<(), Denied> {
+pub async fn check(request: &Request, allowance: &RequestQuota, known: Option<&KnownApps>) -> Result<(), Denied> {
     check_scope(request, allowance)?;
     let events = request.partitions.iter().map(|part| u64::from(part.events)).sum();
     allowance.count_events(events)?;
@@ -20,12 +20,12 @@ pub async fn check(request: &Request, allowance: &Allowance, known: Option<&Know
 }
 
 /// Checks only that the key is for all of its apps.
-pub fn check_scope(request: &Request, allowance: &Allowance) -> Result<(), Denied> {
+pub fn check_scope(request: &Request, allowance: &RequestQuota) -> Result<(), Denied> {
     allowance.scope().map_or(Ok(()), |_| apps(request).try_for_each(|app| allowance.check_app(app)))
 }
 
 /// Counts refused lines of apps outside the scope without their names: a key must not blame others in the metrics.
-pub fn unname_others(rejections: &mut Rejections, allowance: &Allowance) {
+pub fn unname_others(rejections: &mut Rejections, allowance: &RequestQuota) {
     let Some(scope) = allowance.scope() else { return };
     for ((app, reason), count) in std::mem::take(&mut rejections.tallies) {
         *rejections.tallies.entry((if scope.has(&app) { app } else { String::new() }, reason)).or_default() += count;

@@ -2,8 +2,8 @@
 
 use super::columns::Columns;
 use super::evaluate::Evaluation;
-use super::limits::{ANSWER_BYTES_MAX, Budget, Refusal, bad, too_much};
-use super::plan::{Plan, Yields};
+use super::limits::{ANSWER_BYTES_MAX, Budget, PromqlError, bad, too_much};
+use super::plan::{Plan, ResultType};
 use super::series::{Collector, Series};
 use std::collections::BTreeSet;
 
@@ -18,9 +18,11 @@ pub enum Shape {
 
 impl Shape {
     /// Refuses a query that cannot have this shape.
-    pub fn check(self, plan: &Plan) -> Result<(), Refusal> {
+    pub fn check(self, plan: &Plan) -> Result<(), PromqlError> {
         match (self, plan.yields) {
-            (Shape::Range, Yields::Windows(_)) => bad("a graph takes no selector with a range: leave out the brackets"),
+            (Shape::Range, ResultType::Windows(_)) => {
+                bad("a graph takes no selector with a range: leave out the brackets")
+            }
             _ => Ok(()),
         }
     }
@@ -33,11 +35,11 @@ pub fn answer(
     (read, budget): (Vec<Vec<Series>>, Budget),
     shape: Shape,
     warning: Option<String>,
-) -> Result<String, Refusal> {
+) -> Result<String, PromqlError> {
     let mut series = joined(Evaluation { read, times: &columns.times, budget }.of(&plan.root)?)?;
     let kind = match (shape, plan.yields) {
-        (Shape::Instant, Yields::Scalar) => "scalar",
-        (Shape::Instant, Yields::Vector) => "vector",
+        (Shape::Instant, ResultType::Scalar) => "scalar",
+        (Shape::Instant, ResultType::Vector) => "vector",
         _ => "matrix",
     };
     if kind == "matrix" {
@@ -68,13 +70,15 @@ pub fn answer(
 }
 
 /// Joins the series that have equal labels, as the two sides of `or` may at different steps.
-fn joined(series: Vec<Series>) -> Result<Vec<Series>, Refusal> {
+fn joined(series: Vec<Series>) -> Result<Vec<Series>, PromqlError> {
     let mut all = Collector::default();
     for Series { labels, values } in series {
         for (joined, value) in all.values(&labels, values.len())?.iter_mut().zip(values) {
             if value.is_some_and(|value| joined.replace(value).is_some()) {
                 let labels = labels.json();
-                return Err(Refusal::Execution(format!("several series have the labels {labels}: select one metric")));
+                return Err(PromqlError::Execution(format!(
+                    "several series have the labels {labels}: select one metric"
+                )));
             }
         }
     }

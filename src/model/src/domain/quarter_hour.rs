@@ -11,7 +11,7 @@ const MS_PER_QUARTER: u64 = MS_PER_HOUR / QUARTERS as u64;
 
 /// Whole quarters of an hour since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-pub struct Quarter(pub u32);
+pub struct QuarterHour(pub u32);
 
 /// The shortest time that has numbers of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -25,15 +25,15 @@ pub enum Window {
     Quarter,
 }
 
-impl Quarter {
+impl QuarterHour {
     /// The first one of an hour.
-    pub fn of(hour: Hour) -> Quarter {
-        Quarter(hour.0.saturating_mul(QUARTERS as u32))
+    pub fn of(hour: Hour) -> QuarterHour {
+        QuarterHour(hour.0.saturating_mul(QUARTERS as u32))
     }
 
     /// The one that a time falls into.
-    pub fn at(time: EventTime) -> Quarter {
-        Quarter(u32::try_from(time.0 / MS_PER_QUARTER).unwrap_or(u32::MAX))
+    pub fn at(time: EventTime) -> QuarterHour {
+        QuarterHour(u32::try_from(time.0 / MS_PER_QUARTER).unwrap_or(u32::MAX))
     }
 
     /// Its hour.
@@ -58,7 +58,7 @@ impl Quarter {
 }
 
 /// `2026-11-22T20:15:00Z`.
-impl fmt::Display for Quarter {
+impl fmt::Display for QuarterHour {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hour = self.hour().to_string();
         write!(f, "{}{:02}:00Z", hour.trim_end_matches("00:00Z"), 15 * self.place())
@@ -75,12 +75,12 @@ impl Window {
     }
 
     /// The start of the window that a time falls into.
-    pub fn floor(self, time: EventTime) -> Quarter {
-        Quarter::at(EventTime(time.0 - time.0 % self.ms()))
+    pub fn floor(self, time: EventTime) -> QuarterHour {
+        QuarterHour::at(EventTime(time.0 - time.0 % self.ms()))
     }
 
     /// The start of the first window that begins at this time or later.
-    pub fn ceil(self, time: EventTime) -> Quarter {
+    pub fn ceil(self, time: EventTime) -> QuarterHour {
         self.floor(EventTime(time.0.saturating_add(self.ms() - 1)))
     }
 }

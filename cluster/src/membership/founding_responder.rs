@@ -1,7 +1,7 @@
 //! What a node answers while it is in no cluster yet.
 
 use super::founding::NewNode;
-use super::join::Answer;
+use super::join::JoinResponse;
 use crate::transport::{Directory, Gate, Handler, Identity, Limits, Peer, Reply, Request, Transport};
 use crate::{envelope, message};
 use cluster_base::environment::{Environment, Listener};
@@ -9,17 +9,23 @@ use cluster_base::{ClusterId, NodeId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Answers every request with [`Answer::New`], until it is dropped.
-pub struct Answering {
+/// Answers every request with [`JoinResponse::New`], until it is dropped.
+pub struct FoundingResponder {
     transport: Transport,
-    says: Arc<SaysNew>,
+    says: Arc<NewNodeHandler>,
 }
 
-impl Answering {
+impl FoundingResponder {
     /// Accepts connections from a listener that others use later.
-    pub fn start(environment: &Environment, listener: &Arc<dyn Listener>, gate: &Gate, node: NewNode) -> Answering {
+    pub fn start(
+        environment: &Environment,
+        listener: &Arc<dyn Listener>,
+        gate: &Gate,
+        node: NewNode,
+    ) -> FoundingResponder {
         let nobody = Identity { cluster: ClusterId(0), node: NodeId(0) };
-        let says = Arc::new(SaysNew { node, called_by: OnceLock::new(), has_turned_away: AtomicBool::new(false) });
+        let says =
+            Arc::new(NewNodeHandler { node, called_by: OnceLock::new(), has_turned_away: AtomicBool::new(false) });
         let directory = Arc::new(NoAddresses);
         let transport = Transport::start(
             environment,
@@ -30,7 +36,7 @@ impl Answering {
             says.clone(),
             Limits::default(),
         );
-        Answering { transport, says }
+        FoundingResponder { transport, says }
     }
 
     /// Who may speak to this node.
@@ -49,27 +55,27 @@ impl Answering {
     }
 }
 
-impl Drop for Answering {
+impl Drop for FoundingResponder {
     fn drop(&mut self) {
         self.transport.shutdown();
     }
 }
 
-struct SaysNew {
+struct NewNodeHandler {
     node: NewNode,
     called_by: OnceLock<ClusterId>,
     has_turned_away: AtomicBool,
 }
 
-impl SaysNew {
+impl NewNodeHandler {
     fn now(&self) -> NewNode {
         NewNode { called_by: self.called_by.get().copied(), ..self.node.clone() }
     }
 }
 
-impl Handler for SaysNew {
+impl Handler for NewNodeHandler {
     fn accept(&self, _: Peer, _: Request, reply: Reply) {
-        envelope::answer(reply, &Answer::New(self.now()));
+        envelope::answer(reply, &JoinResponse::New(self.now()));
     }
 
     fn refused(&self, cluster: ClusterId) {
