@@ -1,8 +1,6 @@
 //! Tests of the command line as scripts see it: help texts, exit codes, stdout and stderr of the built binary, with a fake
 //! node.
 
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
 mod fake;
 
 use fake::Fake;
