@@ -1,5 +1,7 @@
 //! Node processes on free ports, which are killed when dropped, and a simple HTTP client for them.
 
+pub mod openapi;
+
 use cluster::environment::lock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -41,7 +43,7 @@ pub fn request(address: &str, method: &str, path: &str, headers: &[(&str, &str)]
         let answer = exchange(address, "GET", "/openapi.json", &[], &[])?;
         (answer.status == 200).then_some(answer.body)
     };
-    crate::openapi::check(method, path, &answer, description);
+    openapi::check(method, path, &answer, description);
     Some(answer)
 }
 

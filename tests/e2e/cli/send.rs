@@ -1,0 +1,141 @@
+//! `hourmark send`: input formats, rejected lines and retries.
+
+use super::fake::Fake;
+use super::{file, hourmark, nobody};
+
+/// `count` events, one per line.
+fn events(count: usize) -> String {
+    (1_795_378_503_000..)
+        .take(count)
+        .map(|i: u64| format!("{{\"app_id\":\"a\",\"timestamp\":{i},\"response_time_ms\":1}}\n"))
+        .collect()
+}
+
+#[tokio::test]
+async fn sending_nothing_succeeds() {
+    let fake = Fake::start().await;
+    for stdin in [&b""[..], b"\n \n\r\n"] {
+        let ran = hourmark(&["send", "--server", &fake.address, "-o", "json"], stdin).await;
+        assert_eq!((ran.code, ran.counts()), (0, [0, 0, 0]), "{}", ran.stderr);
+        assert_eq!(ran.json()["token"], "-", "what `query --after` takes");
+    }
+}
+
+#[tokio::test]
+async fn plain_compressed_and_piped_input_is_the_same_to_send() {
+    let fake = Fake::start().await;
+    let directory = tempfile::tempdir().unwrap();
+    let plain = events(1000);
+    let zstd = file(&directory, "events.zst", &zstd::encode_all(plain.as_bytes(), 1).unwrap());
+    let raw = file(&directory, "events", plain.as_bytes());
+    for (path, compress) in [(raw.as_str(), "zstd"), (&zstd, "none"), ("-", "gzip")] {
+        let arguments =
+            ["send", path, "--server", &fake.address, "-o", "csv", "--body-bytes", "5KiB", "--compress", compress];
+        let ran = hourmark(&arguments, plain.as_bytes()).await;
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        let line = ran.stdout.lines().nth(1).unwrap();
+        assert!(line.starts_with(&format!("1000,0,0,{},", plain.len())), "{line}");
+        assert_eq!(fake.take_events(), 1000);
+    }
+}
+
+#[tokio::test]
+async fn rejected_lines_carry_the_files_line_numbers_in_order() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut lines: Vec<String> = events(500).lines().map(str::to_owned).collect();
+    for bad in [3, 77, 499] {
+        lines[bad - 1] = "bad".into();
+    }
+    lines[99] = String::new();
+    lines[199] = "x".repeat((1 << 20) + 3);
+    let path = file(&directory, "events", lines.join("\n").as_bytes());
+    let rejects = directory.path().join("rejects").display().to_string();
+    for format in ["ndjson", "binary"] {
+        let fake = Fake::start().await;
+        let common = ["send", &path, "--server", &fake.address, "--body-bytes", "1KiB", "--format", format];
+
+        let ran = hourmark(&[&common[..], &["-o", "json"]].concat(), b"").await;
+        assert_eq!((ran.code, ran.counts()), (1, [495, 0, 4]));
+        let (rejected, advice) = ran.stderr.split_once("To take this import back").unwrap();
+        assert!(advice.ends_with(" --lines 3,77,200,499\n"), "{advice}");
+        let told: Vec<_> =
+            rejected.lines().map(|line| line.split(": ").take(2).collect::<Vec<_>>().join(" ")).collect();
+        assert_eq!(
+            told,
+            ["line 3 invalid_json", "line 77 invalid_json", "line 200 line_too_long", "line 499 invalid_json"]
+        );
+        assert_eq!(fake.take_events(), 495);
+
+        let ran = hourmark(&[&common[..], &["--rejects", &rejects]].concat(), b"").await;
+        assert_eq!((ran.code, ran.stderr), (1, format!("To take this import back{advice}")));
+        let written: Vec<serde_json::Value> = std::fs::read_to_string(&rejects)
+            .unwrap()
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        assert_eq!(written.iter().map(|row| row["line"].as_u64().unwrap()).collect::<Vec<_>>(), [3, 77, 200, 499]);
+        assert_eq!(written[2]["code"], "line_too_long");
+    }
+}
+
+#[tokio::test]
+async fn more_bad_lines_than_an_answer_lists_by_itself_are_all_told() {
+    let fake = Fake::start().await;
+    let (send, input) = (["send", "--server", &fake.address, "-o", "json", "--keep-going"], b"x\n".repeat(40_000));
+    let ran = hourmark(&send[..5], &input).await;
+    assert_eq!((ran.code, ran.counts(), ran.stderr.lines().count()), (1, [0, 0, 0], 1), "one cause: {}", ran.stderr);
+    let ran = hourmark(&send, &input).await;
+    assert_eq!((ran.code, ran.counts()), (1, [0, 0, 40_000]));
+    assert_eq!(ran.stderr.lines().count(), 40_000);
+    assert!(ran.stderr.ends_with("line 40000: invalid_json: not JSON\n"));
+}
+
+#[tokio::test]
+async fn lost_answers_and_busy_or_dead_servers_cost_nothing_and_count_once() {
+    for format in ["ndjson", "binary"] {
+        let fake = Fake::start().await;
+        fake.lose_answers(3);
+        fake.refuse(3, 429);
+        let servers = format!("{},{}", nobody(), fake.address);
+        let flags = ["-o", "json", "--body-bytes", "1KiB", "--connections", "3", "--format", format];
+        let arguments = [&["send", "--server", &servers], &flags[..]].concat();
+        let ran = hourmark(&arguments, events(2000).as_bytes()).await;
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        let [accepted, duplicate, rejected] = ran.counts();
+        assert!(duplicate > 0, "no answer was lost");
+        assert_eq!((accepted + duplicate, rejected), (2000, 0));
+        assert_eq!(fake.take_events(), 2000);
+    }
+}
+
+#[tokio::test]
+async fn a_run_that_failed_midway_goes_on_without_counting_twice() {
+    for format in ["ndjson", "binary"] {
+        let fake = Fake::start().await;
+        fake.refuse_from(5, 503);
+        let input = events(2000);
+        let common = ["send", "--server", &fake.address, "-o", "json", "--body-bytes", "1KiB", "--connections", "2"];
+        let ran = hourmark(&[&common[..], &["--timeout", "1s", "--format", format]].concat(), input.as_bytes()).await;
+        assert_eq!(ran.code, 4, "{}", ran.stderr);
+        let sent_before = ran.counts()[0];
+        assert!(sent_before > 0 && sent_before < 2000);
+        let hint: Vec<_> =
+            ran.stderr.lines().find(|line| line.contains("--producer")).unwrap().split_whitespace().collect();
+
+        fake.refuse_from(usize::MAX, 503);
+        let again: Vec<&str> = common[..5].iter().chain(&hint).copied().collect();
+        let ran = hourmark(&again, input.as_bytes()).await;
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        assert_eq!(ran.counts()[0] + sent_before, 2000);
+        assert_eq!(fake.take_events(), 2000);
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_for_good_is_not_repeated() {
+    let fake = Fake::start().await;
+    fake.refuse(1, 413);
+    let ran = hourmark(&["send", "--server", &fake.address], events(1).as_bytes()).await;
+    assert_eq!(ran.code, 1);
+    assert!(ran.stderr.contains("lines 1 to 1 of stdin") && ran.stderr.contains("413"), "{}", ran.stderr);
+}

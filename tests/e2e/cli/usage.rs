@@ -1,0 +1,149 @@
+//! Help texts, usage errors and commands that need no node.
+
+use super::{file, hourmark, hourmark_in, nobody};
+use std::path::{Path, PathBuf};
+
+#[tokio::test]
+async fn help_texts_are_the_golden_ones() {
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/help");
+    for (name, arguments) in [
+        ("hourmark", &["--help"][..]),
+        ("start-short", &["start", "-h"]),
+        ("start", &["start", "--help"]),
+        ("dev", &["dev", "--help"]),
+        ("send", &["send", "--help"]),
+        ("top", &["top", "--help"]),
+        ("query", &["query", "--help"]),
+        ("apps", &["apps", "--help"]),
+        ("export", &["export", "--help"]),
+        ("status", &["status", "--help"]),
+        ("erase", &["erase", "--help"]),
+        ("settings", &["settings", "--help"]),
+        ("verify", &["verify", "--help"]),
+        ("bench", &["bench", "--help"]),
+        ("bench-query", &["bench", "query", "--help"]),
+        ("bench-local", &["bench", "local", "--help"]),
+        ("drain", &["drain", "--help"]),
+        ("remove", &["remove", "--help"]),
+        ("key", &["key", "--help"]),
+        ("key-create", &["key", "create", "--help"]),
+        ("certs", &["certs", "--help"]),
+        ("join-token", &["join-token", "--help"]),
+        ("audit", &["audit", "--help"]),
+        ("completions", &["completions", "--help"]),
+        ("man", &["man", "--help"]),
+    ] {
+        let ran = hourmark(arguments, b"").await;
+        assert_eq!((ran.code, ran.stderr.as_str()), (0, ""));
+        let path: PathBuf = golden.join(format!("{name}.txt"));
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::write(&path, &ran.stdout).unwrap();
+        }
+        let expected = std::fs::read_to_string(&path).unwrap_or_default();
+        assert_eq!(ran.stdout, expected, "run with UPDATE=1 to rewrite {}", path.display());
+    }
+}
+
+#[tokio::test]
+async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = file(&directory, "hourmark.toml", b"max_futur = \"1m\"\n");
+    for (arguments, part) in [
+        (&["fly"][..], "fly"),
+        (&["query"], "APP"),
+        (&["query", "a", "-o", "xml"], "xml"),
+        (&["query", "a", "--last", "1h", "--from", "-2h"], "--last"),
+        (&["query", "a", "--compare", "week", "--step", "day"], "--step"),
+        (&["top", "--tz", "Paris"], "Europe/Berlin"),
+        (&["top", "--slo", "99"], "--below"),
+        (&["export", "checkout"], "--app"),
+        (&["send", "/no/such/file"], "/no/such/file"),
+        (&["send", "-", "--timeout", "soon"], "soon"),
+        (&["send", "-", "--resume-at", "3"], "--producer"),
+        (&["send", "-", "--unit", "min"], "s, ms, us or ns"),
+        (&["send", "a", "b", "--lines", "1"], "one file"),
+        (&["send", &config, "--rejected-lines", &config], "overwrite"),
+        (&["erase", "a", "--unit", "s"], "--file"),
+        (&["send", "-", "--format", "binary", "--body-bytes", "5MiB"], "4MiB"),
+        (&["status", "--server", "ftp://127.0.0.1:1"], "ftp"),
+        (&["start", "--config", &config], "max_futur"),
+        (&["start", "--max-future", "10"], "max_future"),
+        (&["start", "--cluster-addr", "0.0.0.0:3601"], "cluster_addr"),
+        (&["start", "--log-filter", "cluster=loudly"], "log_filter"),
+        (&["dev", "--nodes", "0"], "--nodes"),
+        (&["bench", "--data-dir", "d"], "--spawn"),
+        (&["bench", "--base-port", "3700"], "--spawn"),
+        (&["bench", "query", "--", "--max-future", "off"], "--spawn"),
+        (&["bench", "--save", "a", "--replay", "b"], "--replay"),
+        (&["bench", "--rate", "0"], "--rate"),
+        (&["bench", "query", "--rate", "0"], "--rate"),
+    ] {
+        let ran = hourmark(arguments, b"").await;
+        assert_eq!(ran.code, 2, "{arguments:?}: {}", ran.stderr);
+        assert!(ran.stderr.contains(part), "{arguments:?}: {}", ran.stderr);
+        assert_eq!(ran.stdout, "");
+    }
+}
+
+#[tokio::test]
+async fn an_empty_variable_counts_as_not_set() {
+    let environment = [("HOURMARK_CONFIG", ""), ("HOURMARK_SERVER", "")];
+    let ran = hourmark_in(&environment, &["start", "--max-future", "10"], b"").await;
+    assert!(ran.stderr.contains("max_future"), "the first mistake is the flag: {}", ran.stderr);
+    let ran = hourmark_in(&environment, &["status", "--timeout", "100ms"], b"").await;
+    assert_ne!(ran.code, 2, "the default server was asked: {}", ran.stderr);
+}
+
+#[tokio::test]
+async fn a_port_in_use_stops_dev_before_it_starts_anything() {
+    // The second node's HTTP port is in use. The first one's ports are free, and stay free: they are below those that
+    // systems use for outgoing connections, of which other tests make many.
+    let bind = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).ok();
+    let (port, _taken) = (28_200..32_000)
+        .find_map(|port| {
+            [port - 10, port - 9].into_iter().all(|port| bind(port).is_some()).then(|| Some((port, bind(port)?)))?
+        })
+        .unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let data_dir = directory.path().display().to_string();
+    let ran = hourmark(&["dev", "--base-port", &(port - 10).to_string(), "--data-dir", &data_dir], b"").await;
+    assert_eq!(ran.code, 1);
+    assert_eq!(std::fs::read_dir(&data_dir).unwrap().count(), 0);
+    assert!(
+        ran.stderr.contains(&format!("port {port} for node-2")) && ran.stderr.lines().count() == 1,
+        "{}",
+        ran.stderr
+    );
+}
+
+#[tokio::test]
+async fn a_completion_script_knows_the_commands() {
+    let ran = hourmark(&["completions", "bash"], b"").await;
+    assert_eq!(ran.code, 0);
+    assert!(ran.stdout.contains("--max-future") && ran.stdout.contains("completions"));
+}
+
+#[tokio::test]
+async fn each_command_has_a_manual_page() {
+    let directory = tempfile::tempdir().unwrap();
+    let pages = directory.path().join("new/man1");
+    let ran = hourmark(&["man", &pages.display().to_string()], b"").await;
+    assert_eq!((ran.code, ran.stderr.as_str()), (0, ""));
+    let page = std::fs::read_to_string(pages.join("hourmark-start.1")).unwrap();
+    assert!(page.contains("max\\-future") && page.contains("HOURMARK_MAX_FUTURE"), "{page}");
+    assert!(pages.join("hourmark.1").exists() && pages.join("hourmark-bench-query.1").exists());
+}
+
+#[tokio::test]
+async fn without_a_node_the_exit_code_is_4() {
+    let server = nobody();
+    for arguments in [
+        &["status", "--server", &server, "--timeout", "300ms"][..],
+        &["query", "a", "--server", &server, "--timeout", "300ms"],
+        &["send", "-", "--server", &server, "--timeout", "300ms"],
+    ] {
+        let ran = hourmark(arguments, b"{}\n").await;
+        assert_eq!(ran.code, 4, "{arguments:?}: {}", ran.stderr);
+        assert!(ran.stderr.contains(&server), "{}", ran.stderr);
+    }
+}
