@@ -1,6 +1,6 @@
 //! `hourmark dev`, while its nodes are killed and started again by hand.
 
-use crate::support::{eventually, free_ports, request, turn};
+use crate::support::{binary, eventually, free_ports, request, turn};
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
 
@@ -39,7 +39,7 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     let port = free_ports(12);
     let data = directory.path().join("data").display().to_string();
     let arguments = ["dev", "--nodes", "2", "--base-port", &port.to_string(), "--data-dir", &data];
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    let mut command = Command::new(binary());
     command.args(arguments).stdin(Stdio::null()).stdout(File::create(directory.path().join("out")).unwrap());
     let mut dev = Ended(command.stderr(File::create(&log).unwrap()).spawn().unwrap());
     let is_up = || std::fs::read_to_string(directory.path().join("out")).unwrap().contains("2 nodes are up");
@@ -72,7 +72,7 @@ fn a_closed_terminal_leaves_no_temporary_data() {
     let directory = tempfile::tempdir().unwrap();
     let (data, out) = (directory.path().join("data"), directory.path().join("out"));
     std::fs::create_dir(&data).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    let mut command = Command::new(binary());
     command.args(["dev", "--nodes", "1", "--base-port", &free_ports(2).to_string()]).env("TMPDIR", &data);
     command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(Stdio::piped());
     let mut dev = Ended(command.spawn().unwrap());
@@ -93,7 +93,7 @@ fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
     let (data, log, out) = (directory.path().join("data"), directory.path().join("log"), directory.path().join("out"));
     let port = free_ports(22);
     let start = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
+        let mut command = Command::new(binary());
         command.args(["dev", "--base-port", &port.to_string(), "--data-dir"]).arg(&data);
         command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(File::create(&log).unwrap());
         Ended(command.spawn().unwrap())

@@ -1,6 +1,6 @@
 //! Exit codes and messages of the command line with real nodes.
 
-use crate::support::{event, free_address, hourmark, single};
+use crate::support::{binary, event, free_address, hourmark, single};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 
@@ -120,7 +120,7 @@ fn what_is_sent_is_sent_when_nobody_reads_which_lines_were_refused() {
     // More refusals than a pipe holds.
     let lines = "{broken\n".repeat(10_000) + &event("checkout", "2026-03-01T10:00:00Z", "1").repeat(1000);
     std::fs::write(&path, lines).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hourmark"));
+    let mut command = Command::new(binary());
     command.arg("send").arg(&path).args(["--server", &server, "--body-bytes", "16KiB", "-o", "json"]);
     let mut send = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut first = String::new();

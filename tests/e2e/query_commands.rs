@@ -1,6 +1,6 @@
 //! `top`, `query`, `apps` and `export` with real nodes, as people and programs see them.
 
-use crate::support::{Node, event, eventually, hourmark, request, single, three};
+use crate::support::{Node, binary, event, eventually, hourmark, request, single, three};
 use jiff::{Timestamp, ToSpan as _};
 use serde_json::Value;
 use std::io::Write as _;
@@ -192,7 +192,7 @@ fn watch_gets_a_table_and_a_program_below_it_json() {
         let mut shell = Command::new(&watch);
         shell.env_clear().envs([("TERM", "xterm"), ("LANG", "C.UTF-8"), ("COLUMNS", "60"), ("PATH", "/usr/bin:/bin")]);
         let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let command = format!("'{}' top --server {}{rest}", env!("CARGO_BIN_EXE_hourmark"), node.http);
+        let command = format!("'{}' top --server {}{rest}", binary().display(), node.http);
         writeln!(shell.stdin.take().unwrap(), "echo \"$(sh -c \"{command}\")\"").unwrap();
         String::from_utf8(shell.wait_with_output().unwrap().stdout).unwrap()
     };

@@ -1,6 +1,6 @@
 //! `hourmark send` with input that goes on: a pipe, and a log that is followed.
 
-use crate::support::{Node, Nodes, event, eventually, single};
+use crate::support::{Node, Nodes, binary, event, eventually, single};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::ops::Range;
@@ -15,7 +15,7 @@ struct Send(Child, PathBuf);
 
 impl Send {
     fn start(cluster: &Nodes, arguments: &[&str]) -> Send {
-        let (mut command, told) = (Command::new(env!("CARGO_BIN_EXE_hourmark")), cluster.directory.path().join("told"));
+        let (mut command, told) = (Command::new(binary()), cluster.directory.path().join("told"));
         command
             .arg("send")
             .args(arguments)

@@ -7,6 +7,7 @@ mod send;
 mod status;
 mod usage;
 
+use crate::support::binary;
 use std::process::Stdio;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -37,7 +38,7 @@ async fn hourmark(arguments: &[&str], stdin: &[u8]) -> Ran {
 
 /// Runs the binary with these environment variables only.
 async fn hourmark_in(environment: &[(&str, &str)], arguments: &[&str], stdin: &[u8]) -> Ran {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_hourmark"))
+    let mut child = Command::new(binary())
         .args(arguments)
         .env_clear()
         .envs(environment.iter().copied())

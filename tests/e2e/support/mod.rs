@@ -6,7 +6,7 @@ use cluster::environment::lock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -78,9 +78,17 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The binary under test.
+/// Returns the absolute path of the binary under test: `HOURMARK_BINARY` if it is set, otherwise the one that Cargo built.
+pub fn binary() -> PathBuf {
+    match std::env::var_os("HOURMARK_BINARY") {
+        Some(path) => std::path::absolute(path).expect("HOURMARK_BINARY is a path"),
+        None => env!("CARGO_BIN_EXE_hourmark").into(),
+    }
+}
+
+/// Runs the binary under test until it exits.
 pub fn hourmark(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_hourmark")).args(arguments).stdin(Stdio::null()).output().unwrap()
+    Command::new(binary()).args(arguments).stdin(Stdio::null()).output().unwrap()
 }
 
 /// An address that is free now.
@@ -107,7 +115,7 @@ pub struct Node {
     pub http: String,
     pub cluster: String,
     arguments: Vec<String>,
-    log: std::path::PathBuf,
+    log: PathBuf,
     wrapper: Vec<String>,
     child: Option<Child>,
 }
@@ -174,7 +182,7 @@ impl Node {
     }
 
     /// A path in the directory that all nodes of a test share, as the process of the running node sees it.
-    pub fn inside(&self, path: &str) -> std::path::PathBuf {
+    pub fn inside(&self, path: &str) -> PathBuf {
         let process = self.child.as_ref().expect("the node runs").id();
         let path = self.log.with_file_name(path);
         format!("/proc/{process}/root{}", path.display()).into()
@@ -208,7 +216,7 @@ impl Node {
     }
 
     fn spawn(&mut self, log: Stdio) {
-        let binary = env!("CARGO_BIN_EXE_hourmark").to_owned();
+        let binary = binary().display().to_string();
         let words: Vec<&String> = self.wrapper.iter().chain([&binary]).chain(&self.arguments).collect();
         let mut command = Command::new(words[0]);
         // It would add a second and a half to every test.
