@@ -17,9 +17,21 @@ async fn serve(router: Router) -> String {
     address
 }
 
-/// An address without a server.
-fn nobody() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+/// An address that refuses connections for as long as this value lives.
+///
+/// The port is the local end of an open connection, so nothing listens on it and the system cannot hand it to another test.
+/// A socket that is only bound would not do: macOS ignores connection attempts to it instead of refusing them.
+struct ClosedPort {
+    address: String,
+    _sockets: (tokio::net::TcpStream, std::net::TcpListener),
+}
+
+async fn closed_port() -> ClosedPort {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let stream = socket.connect(listener.local_addr().unwrap()).await.unwrap();
+    ClosedPort { address: stream.local_addr().unwrap().to_string(), _sockets: (stream, listener) }
 }
 
 fn problem(status: u16, code: &str) -> Response {
@@ -43,14 +55,16 @@ fn soon() -> Instant {
 #[tokio::test]
 async fn fails_over_from_a_dead_server_to_a_living_one() {
     let living = serve(Router::new().route("/x", get(async || "[1, 2]"))).await;
-    let client = Client::new(&[nobody(), living]).unwrap();
+    let dead = closed_port().await;
+    let client = Client::new(&[dead.address.clone(), living]).unwrap();
     let answer: Vec<u64> = client.ask("/x", Duration::from_secs(20)).await.unwrap();
     assert_eq!(answer, [1, 2]);
 }
 
 #[tokio::test]
 async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
-    let client = Client::new(&[nobody()]).unwrap();
+    let dead = closed_port().await;
+    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }));
     assert!(error.to_string().to_lowercase().contains("refused"), "{error}");
@@ -67,8 +81,8 @@ async fn a_silent_server_is_given_up_at_the_timeout() {
 #[tokio::test]
 async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     static TOLD: std::sync::Mutex<Vec<(String, Instant)>> = std::sync::Mutex::new(Vec::new());
-    let server = nobody();
-    let client = Client::new(std::slice::from_ref(&server)).unwrap();
+    let dead = closed_port().await;
+    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let client = client.notifying(|line| TOLD.lock().unwrap().push((line.to_owned(), Instant::now())));
     let begin = Instant::now();
     client.ask::<u64>("/x", Duration::from_millis(500)).await.unwrap_err();
@@ -77,7 +91,7 @@ async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     assert!(matches!(error, Error::Unavailable { was_reached: false, .. }), "{error}");
     let told = TOLD.lock().unwrap();
     let [(line, at)] = told.as_slice() else { panic!("{told:?}") };
-    assert!(line.contains(&server) && line.to_lowercase().contains("refused"), "{line}");
+    assert!(line.contains(&dead.address) && line.to_lowercase().contains("refused"), "{line}");
     assert!(line.ends_with("; trying for 3 s more") || line.ends_with("; trying for 2.9 s more"), "{line}");
     assert!(*at - begin < Duration::from_secs(3), "{:?}", *at - begin);
 }

@@ -1,6 +1,6 @@
 //! `hourmark dev`, while its nodes are killed and started again by hand.
 
-use crate::support::{binary, eventually, free_ports, request, turn};
+use crate::support::{binary, eventually, request, reserve_ports, turn};
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
 
@@ -36,7 +36,7 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     let log = directory.path().join("log");
     let told = || std::fs::read_to_string(&log).unwrap();
     // Each node has two ports, ten above those of the one before.
-    let port = free_ports(12);
+    let port = reserve_ports(12);
     let data = directory.path().join("data").display().to_string();
     let arguments = ["dev", "--nodes", "2", "--base-port", &port.to_string(), "--data-dir", &data];
     let mut command = Command::new(binary());
@@ -73,7 +73,7 @@ fn a_closed_terminal_leaves_no_temporary_data() {
     let (data, out) = (directory.path().join("data"), directory.path().join("out"));
     std::fs::create_dir(&data).unwrap();
     let mut command = Command::new(binary());
-    command.args(["dev", "--nodes", "1", "--base-port", &free_ports(2).to_string()]).env("TMPDIR", &data);
+    command.args(["dev", "--nodes", "1", "--base-port", &reserve_ports(2).to_string()]).env("TMPDIR", &data);
     command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(Stdio::piped());
     let mut dev = Ended(command.spawn().unwrap());
     eventually("a node", || std::fs::read_to_string(&out).unwrap().contains("one node is up").then_some(()));
@@ -91,7 +91,7 @@ fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
     let _turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let (data, log, out) = (directory.path().join("data"), directory.path().join("log"), directory.path().join("out"));
-    let port = free_ports(22);
+    let port = reserve_ports(22);
     let start = || {
         let mut command = Command::new(binary());
         command.args(["dev", "--base-port", &port.to_string(), "--data-dir"]).arg(&data);

@@ -1,6 +1,6 @@
 //! Exit codes and messages of the command line with real nodes.
 
-use crate::support::{binary, event, free_address, hourmark, single};
+use crate::support::{binary, event, hourmark, reserve_address, single};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 
@@ -16,11 +16,11 @@ fn a_node_that_cannot_run_says_why_in_one_line() {
     let fresh = other.path().join("fresh").display().to_string();
     let file = other.path().join("file");
     std::fs::write(&file, "").unwrap();
-    let (http, free) = (cluster.nodes[0].http.clone(), free_address());
+    let (http, free) = (cluster.nodes[0].http.clone(), reserve_address());
     let at = |data: &str, http: &str, cluster: &str| {
         hourmark(&["start", "--data-dir", data, "--http-addr", http, "--cluster-addr", cluster])
     };
-    let start = |data: &str, http: &str| at(data, http, &free_address());
+    let start = |data: &str, http: &str| at(data, http, &reserve_address());
     for (output, word) in [
         (start(&fresh, &http), "--http-addr"),
         (start(&data, &free), data.as_str()),
@@ -41,7 +41,7 @@ fn a_directory_of_another_cluster_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut second = crate::support::Node::new(directory.path(), "other", None, &[]);
     second.start();
-    let (http, cluster) = (free_address(), free_address());
+    let (http, cluster) = (reserve_address(), reserve_address());
     let arguments =
         ["start", "--data-dir", &data, "--http-addr", &http, "--cluster-addr", &cluster, "--join", &second.cluster];
     let (code, message) = outcome(&hourmark(&arguments));
@@ -57,14 +57,14 @@ fn a_directory_that_lost_its_identity_is_refused_and_says_the_way_on() {
     let identity = data.join("identity");
     std::fs::write(&identity, "HMID").unwrap();
     let start = |more: &[&str]| {
-        let (data, http, cluster) = (data.display().to_string(), free_address(), free_address());
+        let (data, http, cluster) = (data.display().to_string(), reserve_address(), reserve_address());
         let arguments = ["start", "--data-dir", &data, "--http-addr", &http, "--cluster-addr", &cluster];
         outcome(&hourmark(&[&arguments, more].concat()))
     };
     let (code, message) = start(&[]);
     assert!(code == Some(1) && message.contains("restore the file") && message.contains("--join"), "{message}");
     std::fs::remove_file(identity).unwrap();
-    for join in [&[][..], &["--join", "127.0.0.1:9"]] {
+    for join in [&[][..], &["--join", &reserve_address()]] {
         let (code, message) = start(join);
         assert_eq!(code, Some(2), "{message}");
         assert!(message.contains("no file `identity`") && message.contains("empty directory"), "{message}");
@@ -105,7 +105,7 @@ fn exit_codes_tell_what_happened() {
     assert_eq!(run(&["query"]), Some(2));
     assert_eq!(run(&["query", "checkout", "--timeout", "10000000000000000000"]), Some(2));
     assert_eq!(run(&["send", "--producer", "a\nb", &path("good", "")]), Some(2));
-    let nobody = format!("http://{}", free_address());
+    let nobody = format!("http://{}", reserve_address());
     let (code, message) = outcome(&hourmark(&["status", "--timeout", "3s", "--server", &nobody]));
     assert_eq!(code, Some(4), "{message}");
     assert!(message.starts_with("no answer yet from"), "{message}");

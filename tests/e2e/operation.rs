@@ -1,6 +1,6 @@
 //! What operators see of a node: while it starts, when something is wrong, and in its metrics.
 
-use crate::support::{Node, event, eventually, free_address, hourmark, request, single, three};
+use crate::support::{Node, event, eventually, hourmark, request, reserve_address, single, three};
 use serde_json::Value;
 
 const T: &str = "2026-03-01T10:15:03.123Z";
@@ -8,7 +8,7 @@ const T: &str = "2026-03-01T10:15:03.123Z";
 #[test]
 fn a_node_that_waits_for_its_cluster_answers_and_says_so() {
     let directory = tempfile::tempdir().unwrap();
-    let nobody = free_address();
+    let nobody = reserve_address();
     let mut node = Node::new(directory.path(), "n1", Some(&nobody), &[]);
     node.launch();
     let ready = eventually("the reason", || {

@@ -1,6 +1,6 @@
 //! Certificates on both ports, join tokens, and the accidents of operators.
 
-use crate::support::{Node, event, eventually, free_address, hourmark, single, three, turn};
+use crate::support::{Node, event, eventually, hourmark, reserve_address, single, three, turn};
 use serde_json::Value;
 use std::path::Path;
 
@@ -189,7 +189,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     cluster.nodes[1..].iter_mut().for_each(|node| _ = node.signal("KILL"));
     cluster.nodes[0].set("--founding-wait", "1s");
     cluster.nodes[0].start();
-    cluster.nodes[1].set("--join", &free_address());
+    cluster.nodes[1].set("--join", &reserve_address());
     cluster.nodes[1].start();
     let first = &cluster.nodes[0];
     let is_told = |answer: &crate::support::Answer| {

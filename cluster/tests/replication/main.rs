@@ -8,6 +8,7 @@ mod founding;
 mod incarnations;
 mod leaving;
 mod levels;
+mod ports;
 mod slow;
 mod space;
 mod support;

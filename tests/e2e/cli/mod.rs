@@ -62,8 +62,3 @@ fn file(directory: &tempfile::TempDir, name: &str, content: &[u8]) -> String {
     std::fs::write(&path, content).unwrap();
     path.display().to_string()
 }
-
-/// An address without a server.
-fn nobody() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}

@@ -1,7 +1,8 @@
 //! `hourmark send`: input formats, rejected lines and retries.
 
 use super::fake::Fake;
-use super::{file, hourmark, nobody};
+use super::{file, hourmark};
+use crate::support::reserve_address;
 
 /// `count` events, one per line.
 fn events(count: usize) -> String {
@@ -96,7 +97,7 @@ async fn lost_answers_and_busy_or_dead_servers_cost_nothing_and_count_once() {
         let fake = Fake::start().await;
         fake.lose_answers(3);
         fake.refuse(3, 429);
-        let servers = format!("{},{}", nobody(), fake.address);
+        let servers = format!("{},{}", reserve_address(), fake.address);
         let flags = ["-o", "json", "--body-bytes", "1KiB", "--connections", "3", "--format", format];
         let arguments = [&["send", "--server", &servers], &flags[..]].concat();
         let ran = hourmark(&arguments, events(2000).as_bytes()).await;

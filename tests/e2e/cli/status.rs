@@ -1,7 +1,8 @@
 //! `hourmark status` and `hourmark verify`.
 
 use super::fake::Fake;
-use super::{hourmark, nobody};
+use super::hourmark;
+use crate::support::reserve_address;
 
 #[tokio::test]
 async fn status_and_verify_read_every_node() {
@@ -38,7 +39,7 @@ async fn a_node_that_answers_in_anothers_place_is_not_taken_for_it() {
 #[tokio::test]
 async fn verify_compares_those_that_answer_and_names_the_others() {
     let fake = Fake::start().await;
-    fake.add_node(&nobody());
+    fake.add_node(&reserve_address());
     let ran = hourmark(&["verify", "--server", &fake.address, "--timeout", "600ms", "-o", "json"], b"").await;
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("node-2 did not answer: not compared"), "{}", ran.stderr);

@@ -1,6 +1,7 @@
 //! Help texts, usage errors and commands that need no node.
 
-use super::{file, hourmark, hourmark_in, nobody};
+use super::{file, hourmark, hourmark_in};
+use crate::support::{reserve_address, reserve_ports};
 use std::path::{Path, PathBuf};
 
 #[tokio::test]
@@ -90,23 +91,22 @@ async fn an_empty_variable_counts_as_not_set() {
     let environment = [("HOURMARK_CONFIG", ""), ("HOURMARK_SERVER", "")];
     let ran = hourmark_in(&environment, &["start", "--max-future", "10"], b"").await;
     assert!(ran.stderr.contains("max_future"), "the first mistake is the flag: {}", ran.stderr);
-    let ran = hourmark_in(&environment, &["status", "--timeout", "100ms"], b"").await;
-    assert_ne!(ran.code, 2, "the default server was asked: {}", ran.stderr);
+    // `send` checks the server address before it opens the file, so this fails without connecting to the default server.
+    let ran = hourmark_in(&environment, &["send", "/no/such/file"], b"").await;
+    assert!(ran.stderr.contains("/no/such/file"), "the server address is valid: {}", ran.stderr);
+    let ran = hourmark_in(&[("HOURMARK_SERVER", "ftp://host")], &["send", "/no/such/file"], b"").await;
+    assert!(ran.stderr.contains("ftp"), "an invalid address is reported first: {}", ran.stderr);
 }
 
 #[tokio::test]
 async fn a_port_in_use_stops_dev_before_it_starts_anything() {
-    // The second node's HTTP port is in use. The first one's ports are free, and stay free: they are below those that
-    // systems use for outgoing connections, of which other tests make many.
-    let bind = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).ok();
-    let (port, _taken) = (28_200..32_000)
-        .find_map(|port| {
-            [port - 10, port - 9].into_iter().all(|port| bind(port).is_some()).then(|| Some((port, bind(port)?)))?
-        })
-        .unwrap();
+    // Each of the three nodes has two ports, ten above those of the previous node.
+    let base_port = reserve_ports(22);
+    let port = base_port + 10;
+    let _taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let data_dir = directory.path().display().to_string();
-    let ran = hourmark(&["dev", "--base-port", &(port - 10).to_string(), "--data-dir", &data_dir], b"").await;
+    let ran = hourmark(&["dev", "--base-port", &base_port.to_string(), "--data-dir", &data_dir], b"").await;
     assert_eq!(ran.code, 1);
     assert_eq!(std::fs::read_dir(&data_dir).unwrap().count(), 0);
     assert!(
@@ -136,7 +136,7 @@ async fn each_command_has_a_manual_page() {
 
 #[tokio::test]
 async fn without_a_node_the_exit_code_is_4() {
-    let server = nobody();
+    let server = reserve_address();
     for arguments in [
         &["status", "--server", &server, "--timeout", "300ms"][..],
         &["query", "a", "--server", &server, "--timeout", "300ms"],

@@ -1,11 +1,15 @@
-//! Node processes on free ports, which are killed when dropped, and a simple HTTP client for them.
+//! Node processes on reserved ports, which are killed when dropped, and a simple HTTP client for them.
 
 pub mod openapi;
+#[path = "../../../cluster/tests/replication/ports.rs"]
+mod ports;
+
+pub use ports::{reserve_address, reserve_ports};
 
 use cluster::environment::lock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -91,25 +95,6 @@ pub fn hourmark(arguments: &[&str]) -> Output {
     Command::new(binary()).args(arguments).stdin(Stdio::null()).output().unwrap()
 }
 
-/// An address that is free now.
-pub fn free_address() -> String {
-    format!("127.0.0.1:{}", free_ports(1))
-}
-
-/// Finds `count` consecutive free ports and returns the first. No port is returned twice, and all are below those that
-/// systems use for outgoing connections, so a node can still use its port when it starts later or again.
-pub fn free_ports(count: u16) -> u16 {
-    static NEXT: Mutex<Option<u16>> = Mutex::new(None);
-    let mut next = NEXT.lock().unwrap();
-    // Test processes that run at the same time start at different ports.
-    let mut first = next.unwrap_or_else(|| 12_000 + (std::process::id() % 80) as u16 * 200);
-    while !(first..first + count).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-        first += 1;
-    }
-    *next = Some(first + count);
-    first
-}
-
 /// A node's process.
 pub struct Node {
     pub http: String,
@@ -123,7 +108,7 @@ pub struct Node {
 impl Node {
     /// Creates a node without starting it.
     pub fn new(directory: &Path, name: &str, join: Option<&str>, extra: &[&str]) -> Node {
-        let (http, cluster) = (free_address(), free_address());
+        let (http, cluster) = (reserve_address(), reserve_address());
         let data = directory.join(name).display().to_string();
         let mut arguments: Vec<String> =
             ["start", "--data-dir", &data, "--http-addr", &http, "--cluster-addr", &cluster, "--node-name", name]
