@@ -1,4 +1,4 @@
-//! The row store in sled after crashes, on a full disk, and with damaged files.
+//! The row store in sled after crashes and with damaged files.
 
 use super::*;
 use crate::rollup::rows::{conformance, flush_since};
@@ -17,55 +17,6 @@ fn one(key: &[u8]) -> RowBatch {
     let mut batch = RowBatch::default();
     batch.put(key.to_vec(), b"v".to_vec());
     batch
-}
-
-#[cfg(target_os = "linux")]
-const UNKNOWN_BYTES: usize = 1 << 20;
-
-/// Bytes that this thread has had read from disks, as the kernel counts them; `None` where it does not.
-#[cfg(target_os = "linux")]
-fn bytes_from_disks() -> Option<u64> {
-    let counters = fs::read_to_string("/proc/thread-self/io").ok()?;
-    counters.lines().find_map(|line| line.strip_prefix("read_bytes: ")).and_then(|count| count.parse().ok())
-}
-
-/// Whether `work` has [`UNKNOWN_BYTES`] read from the disk.
-#[cfg(target_os = "linux")]
-fn reads_from_disk(work: impl FnOnce()) -> bool {
-    let before = bytes_from_disks();
-    work();
-    before.zip(bytes_from_disks()).is_some_and(|(before, after)| after - before >= UNKNOWN_BYTES as u64)
-}
-
-/// Whether reading a file of [`UNKNOWN_BYTES`] takes all of it from the disk. (A read that must not wait tells less:
-/// the kernel starts to read ahead for it, and may be done before it looks.)
-#[cfg(target_os = "linux")]
-fn is_read_from_disk(path: &Path) -> bool {
-    reads_from_disk(|| assert_eq!(fs::read(path).unwrap(), vec![7; UNKNOWN_BYTES]))
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn what_an_earlier_process_left_in_memory_is_read_from_the_disk_again() {
-    let parent = tempfile::tempdir().unwrap();
-    let written = |path: PathBuf| {
-        fs::write(&path, vec![7; UNKNOWN_BYTES]).unwrap();
-        path
-    };
-    let probe = written(parent.path().join("probe"));
-    let file = fs::File::open(&probe).unwrap();
-    file.sync_all().unwrap();
-    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
-    if !is_read_from_disk(&probe) {
-        return; // A file system that is nothing but memory, or a kernel that counts nothing.
-    }
-    let path = parent.path().join("rollups");
-    SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap();
-    // sled reads its own files while it opens; one that it does not know, in a directory below, shows what is read before.
-    fs::create_dir_all(path.join("below")).unwrap();
-    let unknown = written(path.join("below/unknown"));
-    assert!(!is_read_from_disk(&unknown));
-    assert!(reads_from_disk(|| SledRows::open(&path, 0, CACHE_BYTES).unwrap().close().unwrap()));
 }
 
 #[cfg(target_os = "linux")]
@@ -112,87 +63,6 @@ fn a_snapshot_that_was_being_written_when_the_power_went_costs_no_row() {
     fs::write(path.join("snap.9999999999999999.generating"), b"half").unwrap();
     let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
     assert!(rows.get(b"k").unwrap().is_some() && !rows.was_moved_aside());
-}
-
-/// Runs this test again, in a process that has a file system of 64 MiB for itself, and says where; `None` in its parent.
-#[cfg(target_os = "linux")]
-fn on_a_small_disk(test: &str) -> Option<PathBuf> {
-    use std::process::Command;
-    const SMALL_DISK: &str = "HOURMARK_TEST_SMALL_DISK";
-    if let Some(disk) = std::env::var_os(SMALL_DISK) {
-        return Some(disk.into());
-    }
-    let disk = tempfile::tempdir().unwrap();
-    let within = |program: &Path, arguments: &[&str]| {
-        let script = "mount -t tmpfs -o size=64m none \"$0\" && exec \"$@\"";
-        let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--mount", "sh", "-c", script]);
-        command.arg(disk.path()).arg(program).args(arguments).env(SMALL_DISK, disk.path()).status()
-    };
-    if within(Path::new("true"), &[]).is_ok_and(|status| status.success()) {
-        let this = std::env::current_exe().unwrap();
-        assert!(within(&this, &["--exact", test, "--nocapture"]).unwrap().success());
-    } else {
-        eprintln!("not run: no file system of its own allowed here");
-    }
-    None
-}
-
-/// Writes to a file until the disk is full.
-#[cfg(target_os = "linux")]
-fn fill(path: &Path) -> fs::File {
-    let mut file = fs::File::create(path).unwrap();
-    while std::io::Write::write_all(&mut file, &[1; 4096]).is_ok() {}
-    file
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn a_store_is_read_on_a_full_disk_and_written_when_there_is_room() {
-    let test = "rollup::sled_rows::tests::a_store_is_read_on_a_full_disk_and_written_when_there_is_room";
-    let Some(disk) = on_a_small_disk(test) else { return };
-    let path = disk.join("rollups");
-    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
-    rows.apply(many(b"old", &[7; 100])).unwrap();
-    rows.flush().unwrap();
-    let ballast = fill(&disk.join("ballast"));
-    let losses = rows.losses();
-    let is_refused = |rows: &SledRows| {
-        let new = || rows.apply(many(b"new", &[8; 100])).and_then(|()| flush_since(rows, losses));
-        is_exhausted(&new().unwrap_err()) && is_whole(rows, b"old", &[7; 100])
-    };
-    assert!(is_refused(&rows) && is_refused(&rows));
-    drop(rows);
-    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
-    assert!(is_refused(&rows) && !rows.was_moved_aside());
-    ballast.set_len(0).unwrap();
-    rows.apply(many(b"new", &[8; 100])).unwrap();
-    rows.close().unwrap();
-    assert!(is_whole(&SledRows::open(&path, 0, CACHE_BYTES).unwrap(), b"new", &[8; 100]));
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn a_store_that_finds_no_room_to_open_keeps_its_rows() {
-    let test = "rollup::sled_rows::tests::a_store_that_finds_no_room_to_open_keeps_its_rows";
-    let Some(disk) = on_a_small_disk(test) else { return };
-    let path = disk.join("rollups");
-    let rows = SledRows::open(&path, 0, CACHE_BYTES).unwrap();
-    rows.apply(many(b"old", &[7; 100])).unwrap();
-    rows.close().unwrap();
-    fs::remove_file(disk.join("rollups.room")).unwrap();
-    let ballast = fill(&disk.join("ballast"));
-    let mut refusals = 0;
-    // From no room at all to enough of it.
-    let rows = loop {
-        match SledRows::open(&path, 0, CACHE_BYTES) {
-            Ok(rows) => break rows,
-            Err(error) => assert!(is_exhausted(&error), "{error}"),
-        }
-        refusals += 1;
-        ballast.set_len(ballast.metadata().unwrap().len() - 4096 * refusals).unwrap();
-    };
-    assert!(refusals > 1 && is_whole(&rows, b"old", &[7; 100]) && !rows.was_moved_aside());
 }
 
 const MANY: usize = ROWS_AT_ONCE_MAX + 7;

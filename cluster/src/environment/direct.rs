@@ -311,12 +311,14 @@ mod tests {
     }
 
     /// A direct write of less than a sector is refused.
+    #[cfg(target_os = "linux")]
     #[test]
     fn only_the_first_write_may_turn_to_the_page_cache() {
-        let root = tempfile::tempdir().unwrap();
+        // The system's temporary directory may be a tmpfs, which has no direct I/O before Linux 6.6.
+        let root = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
         let path = root.path().join("a");
         let cached = fs::OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();
-        let Ok(direct) = open_direct(&path) else { return };
+        let direct = open_direct(&path).expect("the target directory supports direct I/O");
         let file = DirectFile { cached, direct, writer: Mutex::default(), pool: Pool::default() };
         let mut route = Route::Untried;
         for position in [0, 100] {

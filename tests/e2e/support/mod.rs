@@ -101,7 +101,6 @@ pub struct Node {
     pub cluster: String,
     arguments: Vec<String>,
     log: PathBuf,
-    wrapper: Vec<String>,
     child: Option<Child>,
 }
 
@@ -116,14 +115,7 @@ impl Node {
                 .into();
         arguments.extend(join.into_iter().flat_map(|member| ["--join".to_owned(), member.to_owned()]));
         arguments.extend(extra.iter().map(|argument| (*argument).to_owned()));
-        Node {
-            http,
-            cluster,
-            arguments,
-            log: directory.join(format!("{}.log", name.replace('/', "-"))),
-            wrapper: Vec::new(),
-            child: None,
-        }
+        Node { http, cluster, arguments, log: directory.join(format!("{}.log", name.replace('/', "-"))), child: None }
     }
 
     /// Creates a node for this data directory, with other addresses and without a name.
@@ -160,19 +152,6 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Starts the node by a command that ends by running its own arguments.
-    pub fn wrapped(mut self, wrapper: &[&str]) -> Node {
-        self.wrapper = wrapper.iter().map(|&word| word.to_owned()).collect();
-        self
-    }
-
-    /// A path in the directory that all nodes of a test share, as the process of the running node sees it.
-    pub fn inside(&self, path: &str) -> PathBuf {
-        let process = self.child.as_ref().expect("the node runs").id();
-        let path = self.log.with_file_name(path);
-        format!("/proc/{process}/root{}", path.display()).into()
-    }
-
     /// Starts it and waits until it reports that it serves.
     pub fn start(&mut self) {
         let offset = self.launch();
@@ -201,12 +180,10 @@ impl Node {
     }
 
     fn spawn(&mut self, log: Stdio) {
-        let binary = binary().display().to_string();
-        let words: Vec<&String> = self.wrapper.iter().chain([&binary]).chain(&self.arguments).collect();
-        let mut command = Command::new(words[0]);
+        let mut command = Command::new(binary());
         // It would add a second and a half to every test.
         command.env("HOURMARK_FOUNDING_WAIT", "off");
-        let child = command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
+        let child = command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         self.child = Some(child.unwrap());
     }
 

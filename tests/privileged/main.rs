@@ -1,0 +1,13 @@
+//! Tests that need more than an ordinary user may have, so a plain `cargo test` leaves them out.
+//!
+//! Run them with `cargo test --workspace --test privileged`. They need Linux, `unshare` with permission to create user and mount
+//! namespaces, and a target directory on a disk whose reads the kernel counts. They fail if any of these is missing.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests use the real clock and fail by panicking")]
+
+mod node;
+mod page_cache;
+mod small_disk;
+mod store;
+#[allow(dead_code, unused_imports, reason = "the end-to-end tests use the rest")]
+#[path = "../e2e/support/mod.rs"]
+mod support;

@@ -1,0 +1,45 @@
+//! A node on a full disk.
+
+use crate::small_disk::{fill, on_small_disk};
+use crate::support::{Node, event, eventually};
+
+const T: &str = "2026-03-01T10:15:03.123Z";
+
+#[test]
+fn a_full_disk_refuses_writes_at_once_serves_reads_and_recovers() {
+    let test = "node::a_full_disk_refuses_writes_at_once_serves_reads_and_recovers";
+    // Room for two log segments and 15,000 rows; sled writes one or more pages for each row before it frees any.
+    on_small_disk(test, "160m", |disk| {
+        let logs = tempfile::tempdir().unwrap();
+        let mut node = Node::new(logs.path(), "n1", None, &["--partitions", "1", "--segment-bytes", "56mib"]);
+        node.set("--data-dir", &disk.join("n1").display().to_string());
+        node.set("--write-out-interval", "1s");
+        // The test's client gives up before this deadline, so a rejection that waits for the deadline fails the test.
+        node.set("--request-deadline", "5m");
+        node.start();
+        // With these long names, a request takes some megabytes of the log.
+        let name = |i: u32| format!("app-{i:0>200}");
+        let body = (0..15_000).map(|i| event(&name(i), T, &format!("{i}.123456"))).collect::<String>();
+        assert_eq!(node.post(&[], &body).unwrap().status, 200);
+        let ballast = disk.join("ballast");
+        fill(&ballast);
+        let refused = eventually("a full disk", || {
+            let answer = node.post(&[], &body).expect("a response before the request deadline");
+            assert!(matches!(answer.refusal(), (200, _) | (503, "disk_full")), "{answer:?}");
+            (answer.status == 503).then_some(answer)
+        });
+        assert!(refused.header("retry-after").is_some());
+        let ready = node.get("/readyz").unwrap();
+        assert!(ready.status == 503 && ready.body["detail"].as_str().unwrap().contains("disk is full"), "{ready:?}");
+        // A slow machine refuses it until it has aggregated what filled the disk.
+        let hour = format!("/v1/apps/{}/hours/2026-03-01T10", name(7));
+        eventually("an answer with the disk still full", || node.get(&hour).filter(|answer| answer.status == 200));
+        let figures = node.get("/metrics").unwrap().body.as_str().unwrap().to_owned();
+        assert!(figures.contains("hourmark_aggregate_restarts_total 0\n"), "{figures}");
+
+        std::fs::remove_file(&ballast).unwrap();
+        eventually("room again", || node.post(&[], event("checkout", T, "1")).filter(|answer| answer.status == 200));
+        eventually("readiness", || node.get("/readyz").filter(|answer| answer.status == 200));
+        assert_eq!(node.signal("TERM").code(), Some(0));
+    });
+}

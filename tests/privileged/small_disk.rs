@@ -1,0 +1,35 @@
+//! A small file system that a test can fill.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Passes the mount point to the process that runs inside the namespace.
+const MOUNT_POINT: &str = "HOURMARK_TEST_SMALL_DISK";
+
+/// Runs `body` with the path of a private file system of `size`, such as `64m`.
+///
+/// The file system exists only in a new mount namespace, so the test binary starts itself there to run the test named `test`.
+pub fn on_small_disk(test: &str, size: &str, body: impl FnOnce(&Path)) {
+    if let Some(disk) = std::env::var_os(MOUNT_POINT) {
+        return body(&PathBuf::from(disk));
+    }
+    let disk = tempfile::tempdir().unwrap();
+    let script = format!("mount -t tmpfs -o size={size} none \"${MOUNT_POINT}\" && exec \"$0\" --exact {test}");
+    let mut command = Command::new("unshare");
+    command.args(["--user", "--map-root-user", "--mount", "sh", "-c", &script]);
+    command.arg(std::env::current_exe().unwrap()).env(MOUNT_POINT, disk.path());
+    let output = command.output().expect("`unshare` is installed");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    // A wrong test name would run nothing and still succeed.
+    assert!(output.status.success() && stdout.contains(" 1 passed"), "{stdout}{stderr}");
+}
+
+/// Writes to a new file until the disk is full.
+pub fn fill(path: &Path) -> File {
+    let mut file = File::create(path).unwrap();
+    while file.write_all(&[1; 4096]).is_ok() {}
+    file
+}
