@@ -74,35 +74,15 @@ fn what_real_tools_wrote_counts_once_and_can_be_taken_back() {
 }
 
 #[test]
-fn the_shared_cases_give_what_is_expected() {
-    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/cases");
-    let cases = std::env::var_os("HOURMARK_CASES").map_or(cases, Into::into);
-    if !cases.is_dir() {
-        return eprintln!("not checked: there is no {}", cases.display());
-    }
+fn common_variants_of_input_give_the_expected_rollups() {
+    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cases");
+    let table = std::fs::read_to_string(cases.join("expected.txt")).unwrap();
+    let lines: Vec<&str> = table.lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(!lines.is_empty());
     let cluster = single(&QUICK);
-    for (name, expected) in [
-        ("01-epoch-seconds.ndjson", &["f01 2026-12-22T20 3 63"][..]),
-        ("03-utf16-powershell.ndjson", &["f03 2026-12-22T20 4 46"]),
-        ("04-array.json", &["f04 2026-12-22T20 4 46"]),
-        ("05-array-pretty.json", &["f05 2026-12-22T20 4 46"]),
-        ("07-objects-as-jq-prints-them.json", &["f07 2026-12-22T20 4 46"]),
-        ("08-objects-without-newlines.json", &["f08 2026-12-22T20 4 46"]),
-        ("11-two-values.ndjson", &["f11 2026-12-22T20 2 30"]),
-        (
-            "14-jmeter.jtl",
-            &["Home Page 2026-12-22T20 1 120", "Home Page 2026-12-22T21 1 95", "Search, fast 2026-12-22T20 1 80"],
-        ),
-        ("15-three-columns.csv", &["f15 2026-12-22T20 2 26"]),
-        ("16-k6.json", &["https://shop.example/cart 2026-12-22T19 1 12.75"]),
-        ("17-k6.csv", &["https://shop.example/cart 2026-12-22T20 1 12.75"]),
-        ("18-nginx-access.log", &["/cart 2026-12-22T19 2 60461"]),
-        ("19-otlp-traces.json", &["checkout 2026-12-22T20 1 12.75"]),
-        ("20-float-millis.ndjson", &["f20 2026-12-22T20 2 41"]),
-        ("22-offset-without-colon.ndjson", &["f22 2026-12-22T19 1 20"]),
-        ("23-name-with-slash.ndjson", &["GET /f23/{id} 2026-12-22T20 1 20"]),
-        ("24-duration-in-nanoseconds.ndjson", &["f24 2026-12-22T20 1 433331475"]),
-    ] {
+    for line in lines {
+        let (name, hours) = line.split_once(" | ").unwrap();
+        let expected: Vec<&str> = hours.split(" | ").collect();
         let (sent, told) = both_ways(&cluster.nodes[0], &cases.join(name), None);
         assert_eq!(sent, expected, "{name}");
         assert_eq!(told.contains("warning: ") && told.contains("--unit"), name.starts_with("24"), "{told}");
