@@ -34,6 +34,21 @@ async fn closed_port() -> ClosedPort {
     ClosedPort { address: stream.local_addr().unwrap().to_string(), _sockets: (stream, listener) }
 }
 
+/// Lets the paused clock advance by one millisecond per turn of the runtime, and never faster than real time.
+///
+/// A paused clock alone would jump to the next timeout whenever the runtime waits for a socket. With this task, sockets are
+/// polled between any two steps, and time in which the test gets no CPU does not count.
+fn pace_clock() {
+    const STEP: Duration = Duration::from_millis(1);
+    let tasks = cluster::environment::Tasks::new(Arc::new(cluster::environment::ThreadPool::default()));
+    tasks.spawn("clock", async {
+        loop {
+            std::thread::sleep(STEP);
+            tokio::time::sleep(STEP).await;
+        }
+    });
+}
+
 fn problem(status: u16, code: &str) -> Response {
     problem_after(status, code, 0)
 }
@@ -61,8 +76,9 @@ async fn fails_over_from_a_dead_server_to_a_living_one() {
     assert_eq!(answer, [1, 2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
+    pace_clock();
     let dead = closed_port().await;
     let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
@@ -70,17 +86,19 @@ async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
     assert!(error.to_string().to_lowercase().contains("refused"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_silent_server_is_given_up_at_the_timeout() {
+    pace_clock();
     let silent = serve(Router::new().route("/x", get(std::future::pending::<()>))).await;
     let client = Client::new(&[silent]).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("no answer in time")), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     static TOLD: std::sync::Mutex<Vec<(String, Instant)>> = std::sync::Mutex::new(Vec::new());
+    pace_clock();
     let dead = closed_port().await;
     let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let client = client.notifying(|line| TOLD.lock().unwrap().push((line.to_owned(), Instant::now())));
@@ -96,8 +114,9 @@ async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     assert!(*at - begin < Duration::from_secs(3), "{:?}", *at - begin);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_that_comes_just_at_the_timeout_counts() {
+    pace_clock();
     let refuse = get(async || {
         tokio::time::sleep(Duration::from_millis(600)).await;
         problem_after(503, "unavailable", 1)
@@ -148,8 +167,9 @@ async fn events_are_sent_again_unchanged_until_they_are_answered() {
     assert_eq!(seen[0].2, "application/x-ndjson");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_body_gets_its_time_after_an_attempt_that_was_too_short() {
+    pace_clock();
     let slow = post(async |_: Bytes| {
         tokio::time::sleep(Duration::from_millis(600)).await;
         r#"{"accepted":1,"duplicate":0,"rejected":0}"#
@@ -197,8 +217,9 @@ fn joined_tokens_include_every_write() {
     assert_eq!(join_tokens(std::iter::empty()), "-");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
+    pace_clock();
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();
     let later = move || {
@@ -216,8 +237,9 @@ async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
     assert_eq!(asked.load(Ordering::Relaxed), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn retries_go_on_until_the_timeout_and_the_most_telling_reason_is_given() {
+    pace_clock();
     let refuses = || async { problem_after(503, "unavailable", 30) };
     let client = Client::new(&[serve(Router::new().route("/x", get(refuses))).await]).unwrap();
     let begin = Instant::now();

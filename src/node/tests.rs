@@ -6,6 +6,9 @@ use std::path::Path;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+/// Ends a test that hangs. A slow machine must not reach it.
+const HANG_GUARD: Duration = Duration::from_secs(120);
+
 /// A running node, which stops when it is dropped.
 struct Running {
     http: String,
@@ -61,17 +64,17 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
     for round in 0..150 {
         let (body, media_type) = (body(round, 2000).into(), "application/x-ndjson");
         let events = Events { body, media_type, encoding: None, producer: "p", sequence: round, errors_max: 0 };
-        let give_up = Instant::now() + Duration::from_secs(30);
+        let give_up = Instant::now() + HANG_GUARD;
         assert_eq!(client.send(&events, || give_up).await.unwrap().accepted, 2000);
     }
     let segments = || std::fs::read_dir(directory.path().join("log")).unwrap().count();
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + HANG_GUARD;
     // Four files in use, and four spare ones.
     while segments() > 8 {
         assert!(Instant::now() < deadline, "{} segments", segments());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let summary = "/v1/apps/a/summary?from=2023-11-14&to=2023-11-16";
-    let summary: serde_json::Value = client.ask(summary, Duration::from_secs(30)).await.unwrap();
+    let summary: serde_json::Value = client.ask(summary, HANG_GUARD).await.unwrap();
     assert_eq!(summary["count"], 300_000);
 }

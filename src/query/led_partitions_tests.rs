@@ -29,7 +29,7 @@ proptest! {
         for (hour, _) in stored.iter().chain(&open) {
             *counts.entry(Hour(*hour)).or_insert(0u64) += 1;
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let mut pages = BTreeMap::new();
         let mut from = Hour(0);
         loop {
@@ -72,7 +72,7 @@ proptest! {
             (hours.len() as u64, rollup)
         };
         let (query, name) = (fake.query(), app("a"));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         for (consistency, (hours, rollup)) in [
             (Consistency::Local(Token::default()), whole(stored.iter().collect())),
             (Consistency::Linearizable, whole(stored.iter().chain(&under_way).chain(&open).collect())),

@@ -509,7 +509,7 @@ fn version() -> Version {
     Version { revision: 1, count: 1, late: 0, state: HourState::Open }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_checkpoint_between_the_two_reads_is_seen() {
     let fake = Fake::new(1);
     fake.record("a", HOUR, MS);

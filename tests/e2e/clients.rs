@@ -1,6 +1,6 @@
 //! What HTTP clients meet at the edges of the protocol: pages in browsers, odd bodies, caches, spreadsheets, proxies.
 
-use crate::support::{Answer, Node, event, eventually, request, single, three};
+use crate::support::{Answer, HANG_GUARD, Node, event, eventually, request, single, three};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ const HOUR: &str = "/v1/apps/a/hours/2026-11-22T20";
 
 fn connect(node: &Node) -> TcpStream {
     let stream = TcpStream::connect(&node.http).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    stream.set_read_timeout(Some(HANG_GUARD)).unwrap();
     stream
 }
 
@@ -150,13 +150,15 @@ fn refusals_of_events_name_the_place_and_the_cause() {
 
     let lines =
         ["\u{feff}", &event("b", TIME, "1"), &event("b", TIME, "inf"), &event("b", "2200-01-01T00:00:00Z", "1")];
+    let sent_at = jiff::Timestamp::now();
     let answer = node.post(&[], lines.concat()).unwrap();
     let message = |index: usize| answer.body["errors"][index]["message"].as_str().unwrap();
     assert_eq!(answer.body["accepted"], 1);
     assert!(message(0).ends_with("at byte 69: JSON has no NaN and no Infinity"), "{}", message(0));
     let (time, limit) = message(1).split_once("the node's time is ").unwrap().1.split_once(", ").unwrap();
     assert_eq!(limit, "and max_future is 10m");
-    assert!(time.parse::<jiff::Timestamp>().unwrap().duration_until(jiff::Timestamp::now()).as_secs().abs() < 60);
+    let node_second = time.parse::<jiff::Timestamp>().unwrap().as_second();
+    assert!((sent_at.as_second()..=jiff::Timestamp::now().as_second()).contains(&node_second), "{time}");
 }
 
 #[test]

@@ -106,9 +106,19 @@ fn exit_codes_tell_what_happened() {
     assert_eq!(run(&["query", "checkout", "--timeout", "10000000000000000000"]), Some(2));
     assert_eq!(run(&["send", "--producer", "a\nb", &path("good", "")]), Some(2));
     let nobody = format!("http://{}", reserve_address());
-    let (code, message) = outcome(&hourmark(&["status", "--timeout", "3s", "--server", &nobody]));
-    assert_eq!(code, Some(4), "{message}");
-    assert!(message.starts_with("no answer yet from"), "{message}");
+    assert_eq!(hourmark(&["status", "--timeout", "300ms", "--server", &nobody]).status.code(), Some(4));
+}
+
+#[test]
+fn a_command_reports_that_it_is_waiting_for_a_node() {
+    let mut command = Command::new(binary());
+    command.args(["status", "--timeout", "2m", "--server", &reserve_address()]);
+    let mut status = command.stderr(Stdio::piped()).spawn().unwrap();
+    let mut first = String::new();
+    BufReader::new(status.stderr.take().unwrap()).read_line(&mut first).unwrap();
+    status.kill().unwrap();
+    status.wait().unwrap();
+    assert!(first.starts_with("no answer yet from"), "{first}");
 }
 
 #[test]

@@ -13,6 +13,11 @@ fn run(node: &Node, line: &str) -> (i32, String, String) {
     (ran.status.code().unwrap(), text(ran.stdout), text(ran.stderr))
 }
 
+/// Repeats a command until its stderr contains `hint`. The command omits a hint that takes long to find, as on a busy machine.
+fn run_until_hint(node: &Node, line: &str, hint: &str) -> (i32, String, String) {
+    eventually(hint, || Some(run(node, line)).filter(|(_, _, stderr)| stderr.contains(hint)))
+}
+
 /// The stdout of a command that succeeds.
 fn printed(node: &Node, line: &str) -> String {
     let (code, stdout, stderr) = run(node, line);
@@ -42,7 +47,7 @@ fn names(csv: &str) -> Vec<&str> {
 fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];
-    let (code, _, told) = run(node, "top");
+    let (code, _, told) = run_until_hint(node, "top", "no events yet");
     assert!(code == 3 && told.contains("no events yet") && told.contains(" send FILE --server "), "{told}");
     let (before, after) = ("2026-03-03T10:00:00Z", "2026-03-10T10:00:00Z");
     let long = "決済サービス".repeat(9);
@@ -53,7 +58,7 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     );
     send(node, 2, &[(&long, after, "1")]);
 
-    let (code, stdout, told) = run(node, "top --compare week --by p95_change");
+    let (code, stdout, told) = run_until_hint(node, "top --compare week --by p95_change", "newest events");
     assert!(
         code == 3 && stdout.is_empty() && told.contains("newest events are in the hour from 2026-03-10 10:00 UTC"),
         "{told}"
@@ -67,9 +72,9 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let width = |line: &str| line.chars().map(|letter| if letter.is_ascii() { 1 } else { 2 }).sum::<usize>();
     assert!(table.contains("\n(all apps) ") && table.lines().all(|line| width(line) <= 80), "{table}");
 
-    let (code, _, told) = run(node, "query serach");
+    let (code, _, told) = run_until_hint(node, "query serach", "Did you mean");
     assert!(code == 3 && told.ends_with("\nDid you mean search?\n"), "{told}");
-    let (code, _, told) = run(node, "query cart --from -1h --step week");
+    let (code, _, told) = run_until_hint(node, "query cart --from -1h --step week", "its last");
     assert!(code == 3 && told.contains("its last 2026-03-10 10:00 UTC"), "{told}");
     assert_eq!(each(node, "apps --contains AR", "apps", "app_id"), ["cart", "search"]);
     assert_eq!(names(&printed(node, "apps -n 1 -o csv")), ["cart"]);

@@ -167,7 +167,7 @@ fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_adver
 
     // It has lost its settings together with its directory.
     nodes[0].signal("KILL");
-    let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "20s"]);
+    let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "2m"]);
     bare.set("--cluster-addr", &all[0]);
     bare.launch();
     assert!(bare.ended().contains("nodes with other settings of TLS call this node"));
@@ -180,7 +180,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     let first = &mut cluster.nodes[0];
     first.signal("KILL");
     std::fs::remove_dir_all(&data).unwrap();
-    first.set("--founding-wait", "20s");
+    first.set("--founding-wait", "2m");
     first.launch();
     assert!(first.ended().contains("start it again with --join"));
     assert!(!data.join("identity").exists());

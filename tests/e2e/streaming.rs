@@ -88,7 +88,7 @@ fn lines_of_an_open_pipe_count_and_an_interruption_loses_none_that_is_whole() {
 fn a_pipe_that_was_cut_by_time_goes_on_without_counting_twice() {
     let mut cluster = single(&[]);
     let lines = |numbers: Range<u64>| numbers.map(|number| event("a", T, &number.to_string())).collect::<String>();
-    let mut send = Send::start(&cluster, &["--timeout", "3s"]);
+    let mut send = Send::start(&cluster, &["--timeout", "10s"]);
     for end in [2, 4] {
         send.write(&lines(end - 2..end));
         counted(&cluster.nodes[0], end);

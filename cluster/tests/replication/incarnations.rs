@@ -5,7 +5,7 @@ use crate::three_nodes;
 use bytes::Bytes;
 use cluster::{AppendError, Error, PartitionId};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
@@ -34,9 +34,13 @@ fn try_append(node: &Node, within: Duration) -> Result<(), AppendError> {
 
 /// Appends for several report intervals, so that others know of entries after those that a copy has. Returns the last number.
 pub fn append_until_reported(node: &Node) -> usize {
-    let begin = Instant::now();
-    let numbers = (2..).take_while(|_| begin.elapsed() < Duration::from_millis(500));
-    numbers.inspect(|number| drop(node.append(0, *number).unwrap())).last().unwrap() as usize
+    // Counting appends instead of measuring time stretches the period on a slow machine, where reports are late too.
+    const LAST: usize = 50;
+    for number in 2..=LAST {
+        node.append(0, number as u64).unwrap();
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    LAST
 }
 
 #[test]

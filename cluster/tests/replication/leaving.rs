@@ -1,12 +1,11 @@
 //! Nodes that are removed or drained.
 
-use super::support::{Node, Place, agree, eventually, fully_replicated};
+use super::support::{Node, Place, agree, deadline, eventually, fully_replicated};
 use super::{holds, holds_at_most};
 use cluster::{NodeId, PartitionId, PartitionStatus, Standing};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Four nodes of which each holds its share of six partitions.
 fn four_nodes(replace_after: fn(&mut cluster::Config)) -> (Vec<Place>, Vec<Node>) {
@@ -20,10 +19,6 @@ fn four_nodes(replace_after: fn(&mut cluster::Config)) -> (Vec<Place>, Vec<Node>
     nodes.iter().for_each(|node| eventually("a share has moved", || holds_at_most(node, 5)));
     fully_replicated(&nodes[0], 3);
     (places, nodes)
-}
-
-fn soon() -> Instant {
-    Instant::now() + Duration::from_secs(10)
 }
 
 /// Waits until every partition has three caught-up replicas, none of them this one.
@@ -43,14 +38,14 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
     (0..60).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     // The first node leads the metadata group, and hands that over, too.
     let first = nodes[0].cluster.node_id();
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, deadline())), Ok(true));
     (60..120).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     does_without(&nodes[1], first);
     eventually("the drained node holds nothing", || holds_at_most(&nodes[0], 0));
     let seen = nodes[0].cluster.status();
     assert_eq!(seen.nodes.iter().find(|node| node.id == first).map(|node| node.standing), Some(Standing::Draining));
 
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, deadline())), Ok(true));
     let reason = nodes[0].block_on(nodes[0].tasks.failed());
     assert!(reason.contains("must not come back") && nodes[0].cluster.has_left(), "{reason}");
     assert!(!nodes[1].cluster.has_left());
@@ -79,9 +74,9 @@ fn held_by(nodes: &[Node], partition: u16) -> &Node {
 fn a_node_that_shall_not_drain_any_more_takes_its_share_again() {
     let (_places, nodes) = four_nodes(|_| {});
     let last = nodes[3].cluster.node_id();
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(last, true, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(last, true, deadline())), Ok(true));
     eventually("the drained node holds nothing", || holds_at_most(&nodes[3], 0));
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(last, false, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(last, false, deadline())), Ok(true));
     holds(&nodes[3], 4);
     (0..60).for_each(|number| drop(nodes[3].append(number as u16 % 6, number).unwrap()));
     fully_replicated(&nodes[0], 3);
@@ -114,14 +109,14 @@ fn a_replica_that_moves_away_and_comes_back_begins_anew() {
     let first = nodes[0].cluster.node_id();
     let stale: Vec<_> = nodes[0].toys.machines.lock().unwrap().values().cloned().collect();
     stale.iter().for_each(|toy| toy.flush());
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, deadline())), Ok(true));
     eventually("the drained node holds nothing", || holds_at_most(&nodes[0], 0));
     eventually("its states are gone", || {
         let left = nodes[0].toys.machines.lock().unwrap().len();
         if left == 0 { Ok(()) } else { Err(left) }
     });
     (60..120).for_each(|number| drop(nodes[1].append(number as u16 % 6, number).unwrap()));
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, false, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, false, deadline())), Ok(true));
     holds(&nodes[0], 4);
     fully_replicated(&nodes[1], 3);
     (120..180).for_each(|number| drop(nodes[1].append(number as u16 % 6, number).unwrap()));
@@ -152,7 +147,7 @@ fn replicas_whose_departure_was_cut_short_leave_at_the_next_start() {
     // Replicas are closed one by one, and closing the first one never ends.
     nodes[0].toys.closed.lock().unwrap().clear();
     nodes[0].toys.holds_close.store(true, Ordering::Relaxed);
-    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, soon())), Ok(true));
+    assert_eq!(nodes[1].block_on(nodes[1].cluster.drain_node(first, true, deadline())), Ok(true));
     does_without(&nodes[1], first);
     eventually("the first replica leaves", || {
         let closed = nodes[0].toys.closed.lock().unwrap().clone();

@@ -1,10 +1,8 @@
 //! Builds of different ages in one cluster.
 
-use crate::support::{Place, eventually};
+use crate::support::{Place, deadline, eventually};
 use crate::three_nodes;
 use bytes::Bytes;
-use std::time::Duration;
-use tokio::time::Instant;
 
 #[test]
 fn the_level_rises_with_the_last_node_and_keeps_older_ones_out() {
@@ -31,7 +29,7 @@ fn the_level_rises_with_the_last_node_and_keeps_older_ones_out() {
     assert!(refusal.contains("too old"), "{refusal}");
 
     let change = |base, settings: &'static str| {
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = deadline();
         nodes[0].block_on(nodes[0].cluster.change_settings(base, Bytes::from(settings), deadline)).unwrap()
     };
     assert_eq!([change(0, "a"), change(0, "a"), change(1, "b"), change(0, "a")], [Some(1), Some(1), Some(2), None]);

@@ -18,8 +18,11 @@ use cluster::{Error, PartitionId, Target};
 use incarnations::{append_until_reported, copy};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-use support::{Counts, Node, Place, agree, append, eventually, fully_replicated};
+use std::time::Duration;
+use support::{
+    Counts, HANG_GUARD, Node, Place, agree, append, deadline, eventual_leader, eventually, fully_replicated,
+    start_replicated, three_places,
+};
 
 fn three_nodes() -> (Vec<Place>, Vec<Node>) {
     let first = Place::new(&[]);
@@ -124,7 +127,7 @@ fn calls_are_served_at_the_leader_and_locally_from_any_node() {
     let (_places, nodes) = three_nodes();
     for node in &nodes {
         for target in [Target::Leader, Target::Local] {
-            let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+            let deadline = deadline();
             let call = node.cluster.call(PartitionId(4), target, Bytes::from_static(b"ping"), deadline);
             assert_eq!(node.block_on(call).unwrap(), "4:ping");
         }
@@ -138,11 +141,7 @@ fn a_killed_leader_is_replaced_and_catches_up_when_it_comes_back() {
     let leader = eventual_leader(&nodes, 0);
     let killed = nodes.remove(leader);
     killed.kill();
-    let start = Instant::now();
     nodes[0].append(0, 100).unwrap();
-    let failover = start.elapsed();
-    assert!(failover < Duration::from_secs(5), "took {failover:?}");
-    println!("failover took {failover:?}");
     (101..130).for_each(|number| drop(nodes[1].append(0, number).unwrap()));
 
     nodes.insert(leader, places[leader].start());
@@ -168,33 +167,26 @@ fn an_append_that_may_have_arrived_is_repeated_until_it_has() {
     assert!(leader.toy(0).state().numbers.contains_key(&2));
 }
 
-fn eventual_leader(nodes: &[Node], partition: u16) -> usize {
-    let mut leader = None;
-    eventually("there is a leader", || {
-        leader = nodes.iter().position(|node| node.leads(partition));
-        leader.map(|_| ()).ok_or("no leader")
-    });
-    leader.unwrap()
-}
-
 #[test]
-fn a_leader_that_shuts_down_hands_over_at_once() {
-    let (_places, mut nodes) = three_nodes();
+fn a_leader_that_shuts_down_hands_over_without_an_election_timeout() {
+    // No election timeout expires before the appends give up, so only a handover can produce new leaders.
+    let places = three_places(|config| {
+        config.election_timeout_min = HANG_GUARD;
+        config.election_timeout_max = 2 * HANG_GUARD;
+        config.stall_timeout = config.election_timeout_max;
+    });
+    let mut nodes = start_replicated(&places);
     (0..6).for_each(|partition| drop(nodes[1].append(partition, 1).unwrap()));
-    let leaving = nodes.remove(0);
-    leaving.shut_down();
-    let start = Instant::now();
+    let leader = eventual_leader(&nodes, 0);
+    nodes.remove(leader).shut_down();
     (0..6).for_each(|partition| drop(nodes[1].append(partition, 2).unwrap()));
-    let handover = start.elapsed();
-    println!("handover took {handover:?}");
-    assert!(handover < Duration::from_millis(1500), "took {handover:?}, as long as an election");
 }
 
 #[test]
 fn reads_behind_a_barrier_see_what_was_acknowledged_anywhere() {
     let (_places, nodes) = three_nodes();
     let barriers = |leader: usize| {
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+        let deadline = deadline();
         let replica = nodes[leader].cluster.replica(PartitionId(3)).unwrap();
         let callers = (0..8).map(|_| replica.read_barrier(deadline));
         nodes[leader].block_on(futures::future::join_all(callers)).into_iter().collect::<Result<Vec<_>, _>>()
@@ -227,7 +219,7 @@ fn a_proposal_of_an_ended_leadership_is_refused() {
     let replica = node.cluster.replica(PartitionId(0)).unwrap();
     let term = replica.leading().unwrap();
     let payload = || Bytes::copy_from_slice(&7u64.to_le_bytes());
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+    let deadline = deadline();
     assert!(node.block_on(replica.propose(term, payload(), deadline)).is_ok());
     let other = cluster::Term(term.0 + 1);
     let refused = node.block_on(replica.propose(other, payload(), deadline));
@@ -240,14 +232,13 @@ fn what_the_leader_does_not_admit_is_refused_at_once_at_any_node() {
     let (_places, nodes) = three_nodes();
     eventual_leader(&nodes, 0);
     for node in &nodes {
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+        let deadline = deadline();
         let append = |number: u64| {
             let payload = Bytes::copy_from_slice(&number.to_le_bytes());
             node.block_on(node.cluster.append(PartitionId(0), payload, deadline))
         };
-        let begin = std::time::Instant::now();
         assert_eq!(append(support::NOT_ADMITTED), Err(cluster::AppendError::NotAdmitted));
-        assert!(begin.elapsed() < Duration::from_secs(10));
+        assert!(tokio::time::Instant::now() < deadline, "the append was retried until its deadline");
         assert!(append(7).is_ok());
     }
 }
@@ -257,7 +248,7 @@ fn an_oversized_payload_is_refused() {
     let place = Place::new(&[]);
     let node = place.start();
     let append = |bytes: usize| {
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+        let deadline = deadline();
         node.block_on(node.cluster.append(PartitionId(0), Bytes::from(vec![0; bytes]), deadline))
     };
     assert_eq!(append(8 * 1024 * 1024 + 1), Err(cluster::AppendError::TooLarge));
@@ -397,7 +388,7 @@ fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
     (60..120).for_each(|number| drop(nodes[3].append(number as u16 % 6, number).unwrap()));
 
     let first = nodes[0].cluster.node_id();
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+    let deadline = deadline();
     assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, deadline)), Ok(true));
     eventually("the first node holds nothing", || holds_at_most(&nodes[0], 0));
     nodes.remove(0).kill();

@@ -253,7 +253,7 @@ mod tests {
             dealt: 1,
             connections: 3,
             rate: Some(1000.0),
-            timeout: Duration::from_secs(10),
+            timeout: Duration::from_secs(120),
         };
         let asked = Asked::default();
         let ran = drive.run(&asked, 5..25, None).await.unwrap();

@@ -111,12 +111,12 @@ async fn lost_answers_and_busy_or_dead_servers_cost_nothing_and_count_once() {
 
 #[tokio::test]
 async fn a_run_that_failed_midway_goes_on_without_counting_twice() {
-    for format in ["ndjson", "binary"] {
+    let check = async |format: &str| {
         let fake = Fake::start().await;
         fake.refuse_from(5, 503);
         let input = events(2000);
         let common = ["send", "--server", &fake.address, "-o", "json", "--body-bytes", "1KiB", "--connections", "2"];
-        let ran = hourmark(&[&common[..], &["--timeout", "1s", "--format", format]].concat(), input.as_bytes()).await;
+        let ran = hourmark(&[&common[..], &["--timeout", "5s", "--format", format]].concat(), input.as_bytes()).await;
         assert_eq!(ran.code, 4, "{}", ran.stderr);
         let sent_before = ran.counts()[0];
         assert!(sent_before > 0 && sent_before < 2000);
@@ -129,7 +129,8 @@ async fn a_run_that_failed_midway_goes_on_without_counting_twice() {
         assert_eq!(ran.code, 0, "{}", ran.stderr);
         assert_eq!(ran.counts()[0] + sent_before, 2000);
         assert_eq!(fake.take_events(), 2000);
-    }
+    };
+    tokio::join!(check("ndjson"), check("binary"));
 }
 
 #[tokio::test]

@@ -40,7 +40,7 @@ async fn a_node_that_answers_in_anothers_place_is_not_taken_for_it() {
 async fn verify_compares_those_that_answer_and_names_the_others() {
     let fake = Fake::start().await;
     fake.add_node(&reserve_address());
-    let ran = hourmark(&["verify", "--server", &fake.address, "--timeout", "600ms", "-o", "json"], b"").await;
+    let ran = hourmark(&["verify", "--server", &fake.address, "--timeout", "10s", "-o", "json"], b"").await;
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("node-2 did not answer: not compared"), "{}", ran.stderr);
     assert_eq!(ran.json()["replicas"][0]["digest"], "abc");

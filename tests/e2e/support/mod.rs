@@ -19,6 +19,9 @@ use tempfile::TempDir;
 /// Allows one cluster of several nodes at a time, because elections need processor time.
 static TURN: Mutex<()> = Mutex::new(());
 
+/// Ends a wait that hangs. A slow machine must not reach it.
+pub const HANG_GUARD: Duration = Duration::from_secs(120);
+
 /// An answer.
 #[derive(Debug)]
 pub struct Answer {
@@ -53,7 +56,7 @@ pub fn request(address: &str, method: &str, path: &str, headers: &[(&str, &str)]
 
 fn exchange(address: &str, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Option<Answer> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(30))).ok()?;
+    stream.set_read_timeout(Some(HANG_GUARD)).ok()?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n");
     head += &format!("content-length: {}\r\n", body.len());
     headers.iter().for_each(|(name, value)| head += &format!("{name}: {value}\r\n"));
@@ -70,9 +73,9 @@ fn exchange(address: &str, method: &str, path: &str, headers: &[(&str, &str)], b
     Some(Answer { status, headers, body: serde_json::from_str(&text).unwrap_or(Value::String(text)) })
 }
 
-/// Repeats the attempt until it returns something, for half a minute.
+/// Repeats the attempt until it returns something, for up to [`HANG_GUARD`].
 pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(45);
+    let deadline = Instant::now() + HANG_GUARD;
     loop {
         if let Some(found) = attempt() {
             return found;
@@ -247,7 +250,12 @@ pub fn single(extra: &[&str]) -> Nodes {
 
 /// Starts three nodes, with every partition on all of them.
 pub fn three() -> Nodes {
-    let cluster = start(3, &[]);
+    three_with(&[])
+}
+
+/// Like [`three`], with extra flags for every node.
+pub fn three_with(extra: &[&str]) -> Nodes {
+    let cluster = start(3, extra);
     cluster.wait_whole(3);
     cluster
 }
