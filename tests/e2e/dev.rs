@@ -1,6 +1,6 @@
 //! `hourmark dev`, while its nodes are killed and started again by hand.
 
-use crate::support::{binary, eventually, request, reserve_ports, turn};
+use crate::support::{binary, eventually, request, reserve_ports};
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
 
@@ -12,6 +12,13 @@ impl Drop for Ended {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// Prepares the binary so that new nodes skip the wait for an existing cluster, which takes a second and a half.
+fn dev_command() -> Command {
+    let mut command = Command::new(binary());
+    command.env("HOURMARK_FOUNDING_WAIT", "off");
+    command
 }
 
 fn children(process: u32) -> Vec<u32> {
@@ -31,7 +38,6 @@ fn kill(process: u32) {
 
 #[test]
 fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
-    let _turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("log");
     let told = || std::fs::read_to_string(&log).unwrap();
@@ -39,7 +45,7 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     let port = reserve_ports(12);
     let data = directory.path().join("data").display().to_string();
     let arguments = ["dev", "--nodes", "2", "--base-port", &port.to_string(), "--data-dir", &data];
-    let mut command = Command::new(binary());
+    let mut command = dev_command();
     command.args(arguments).stdin(Stdio::null()).stdout(File::create(directory.path().join("out")).unwrap());
     let mut dev = Ended(command.stderr(File::create(&log).unwrap()).spawn().unwrap());
     let is_up = || std::fs::read_to_string(directory.path().join("out")).unwrap().contains("2 nodes are up");
@@ -68,11 +74,10 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
 
 #[test]
 fn a_closed_terminal_leaves_no_temporary_data() {
-    let _turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let (data, out) = (directory.path().join("data"), directory.path().join("out"));
     std::fs::create_dir(&data).unwrap();
-    let mut command = Command::new(binary());
+    let mut command = dev_command();
     command.args(["dev", "--nodes", "1", "--base-port", &reserve_ports(2).to_string()]).env("TMPDIR", &data);
     command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(Stdio::piped());
     let mut dev = Ended(command.spawn().unwrap());
@@ -88,12 +93,11 @@ fn a_closed_terminal_leaves_no_temporary_data() {
 
 #[test]
 fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
-    let _turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let (data, log, out) = (directory.path().join("data"), directory.path().join("log"), directory.path().join("out"));
     let port = reserve_ports(22);
     let start = || {
-        let mut command = Command::new(binary());
+        let mut command = dev_command();
         command.args(["dev", "--base-port", &port.to_string(), "--data-dir"]).arg(&data);
         command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(File::create(&log).unwrap());
         Ended(command.spawn().unwrap())

@@ -1,6 +1,6 @@
 //! Certificates on both ports, join tokens, and the accidents of operators.
 
-use crate::support::{Node, event, eventually, hourmark, reserve_address, single, three, turn};
+use crate::support::{Node, event, eventually, hourmark, reserve_address, single, three};
 use serde_json::Value;
 use std::path::Path;
 
@@ -148,7 +148,7 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
 
 #[test]
 fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_advertise() {
-    let (_turn, directory) = (turn(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
     let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);
     let mut nodes: Vec<Node> =
         (0..3).map(|number| Node::new(directory.path(), &format!("n{number}"), None, &[])).collect();

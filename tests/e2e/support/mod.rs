@@ -6,18 +6,13 @@ mod ports;
 
 pub use ports::{reserve_address, reserve_ports};
 
-use cluster::environment::lock;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-
-/// Allows one cluster of several nodes at a time, because elections need processor time.
-static TURN: Mutex<()> = Mutex::new(());
 
 /// Ends a wait that hangs. A slow machine must not reach it.
 pub const HANG_GUARD: Duration = Duration::from_secs(120);
@@ -240,7 +235,6 @@ impl Drop for Node {
 pub struct Nodes {
     pub nodes: Vec<Node>,
     pub directory: TempDir,
-    _turn: MutexGuard<'static, ()>,
 }
 
 /// Starts one node.
@@ -267,13 +261,7 @@ pub fn four(extra: &[&str]) -> Nodes {
     cluster
 }
 
-/// Waits until no other cluster of several nodes runs.
-pub fn turn() -> MutexGuard<'static, ()> {
-    lock(&TURN)
-}
-
 fn start(count: usize, extra: &[&str]) -> Nodes {
-    let turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let mut nodes: Vec<Node> = Vec::new();
     for number in 1..=count {
@@ -282,7 +270,7 @@ fn start(count: usize, extra: &[&str]) -> Nodes {
         node.start();
         nodes.push(node);
     }
-    Nodes { nodes, directory, _turn: turn }
+    Nodes { nodes, directory }
 }
 
 impl Nodes {
