@@ -17,9 +17,36 @@ async fn serve(router: Router) -> String {
     address
 }
 
-/// An address without a server.
-fn nobody() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+/// An address that refuses connections for as long as this value lives.
+///
+/// The port is the local end of an open connection, so nothing listens on it and the system cannot hand it to another test.
+/// A socket that is only bound would not do: macOS ignores connection attempts to it instead of refusing them.
+struct ClosedPort {
+    address: String,
+    _sockets: (tokio::net::TcpStream, std::net::TcpListener),
+}
+
+async fn closed_port() -> ClosedPort {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let stream = socket.connect(listener.local_addr().unwrap()).await.unwrap();
+    ClosedPort { address: stream.local_addr().unwrap().to_string(), _sockets: (stream, listener) }
+}
+
+/// Lets the paused clock advance by one millisecond per turn of the runtime, and never faster than real time.
+///
+/// A paused clock alone would jump to the next timeout whenever the runtime waits for a socket. With this task, sockets are
+/// polled between any two steps, and time in which the test gets no CPU does not count.
+fn pace_clock() {
+    const STEP: Duration = Duration::from_millis(1);
+    let tasks = cluster::environment::Tasks::new(Arc::new(cluster::environment::ThreadPool::default()));
+    tasks.spawn("clock", async {
+        loop {
+            std::thread::sleep(STEP);
+            tokio::time::sleep(STEP).await;
+        }
+    });
 }
 
 fn problem(status: u16, code: &str) -> Response {
@@ -43,32 +70,37 @@ fn soon() -> Instant {
 #[tokio::test]
 async fn fails_over_from_a_dead_server_to_a_living_one() {
     let living = serve(Router::new().route("/x", get(async || "[1, 2]"))).await;
-    let client = Client::new(&[nobody(), living]).unwrap();
+    let dead = closed_port().await;
+    let client = Client::new(&[dead.address.clone(), living]).unwrap();
     let answer: Vec<u64> = client.ask("/x", Duration::from_secs(20)).await.unwrap();
     assert_eq!(answer, [1, 2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
-    let client = Client::new(&[nobody()]).unwrap();
+    pace_clock();
+    let dead = closed_port().await;
+    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }));
     assert!(error.to_string().to_lowercase().contains("refused"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_silent_server_is_given_up_at_the_timeout() {
+    pace_clock();
     let silent = serve(Router::new().route("/x", get(std::future::pending::<()>))).await;
     let client = Client::new(&[silent]).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
     assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("no answer in time")), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     static TOLD: std::sync::Mutex<Vec<(String, Instant)>> = std::sync::Mutex::new(Vec::new());
-    let server = nobody();
-    let client = Client::new(std::slice::from_ref(&server)).unwrap();
+    pace_clock();
+    let dead = closed_port().await;
+    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap();
     let client = client.notifying(|line| TOLD.lock().unwrap().push((line.to_owned(), Instant::now())));
     let begin = Instant::now();
     client.ask::<u64>("/x", Duration::from_millis(500)).await.unwrap_err();
@@ -77,13 +109,14 @@ async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     assert!(matches!(error, Error::Unavailable { was_reached: false, .. }), "{error}");
     let told = TOLD.lock().unwrap();
     let [(line, at)] = told.as_slice() else { panic!("{told:?}") };
-    assert!(line.contains(&server) && line.to_lowercase().contains("refused"), "{line}");
+    assert!(line.contains(&dead.address) && line.to_lowercase().contains("refused"), "{line}");
     assert!(line.ends_with("; trying for 3 s more") || line.ends_with("; trying for 2.9 s more"), "{line}");
     assert!(*at - begin < Duration::from_secs(3), "{:?}", *at - begin);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_that_comes_just_at_the_timeout_counts() {
+    pace_clock();
     let refuse = get(async || {
         tokio::time::sleep(Duration::from_millis(600)).await;
         problem_after(503, "unavailable", 1)
@@ -134,8 +167,9 @@ async fn events_are_sent_again_unchanged_until_they_are_answered() {
     assert_eq!(seen[0].2, "application/x-ndjson");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_body_gets_its_time_after_an_attempt_that_was_too_short() {
+    pace_clock();
     let slow = post(async |_: Bytes| {
         tokio::time::sleep(Duration::from_millis(600)).await;
         r#"{"accepted":1,"duplicate":0,"rejected":0}"#
@@ -183,8 +217,9 @@ fn joined_tokens_include_every_write() {
     assert_eq!(join_tokens(std::iter::empty()), "-");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
+    pace_clock();
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();
     let later = move || {
@@ -202,8 +237,9 @@ async fn a_server_that_is_skipped_beyond_the_timeout_gets_a_last_attempt() {
     assert_eq!(asked.load(Ordering::Relaxed), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn retries_go_on_until_the_timeout_and_the_most_telling_reason_is_given() {
+    pace_clock();
     let refuses = || async { problem_after(503, "unavailable", 30) };
     let client = Client::new(&[serve(Router::new().route("/x", get(refuses))).await]).unwrap();
     let begin = Instant::now();

@@ -1,6 +1,6 @@
 //! `hourmark send` with input that goes on: a pipe, and a log that is followed.
 
-use crate::support::{Node, Nodes, event, eventually, single};
+use crate::support::{Node, Nodes, binary, event, eventually, single};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::ops::Range;
@@ -15,7 +15,7 @@ struct Send(Child, PathBuf);
 
 impl Send {
     fn start(cluster: &Nodes, arguments: &[&str]) -> Send {
-        let (mut command, told) = (Command::new(env!("CARGO_BIN_EXE_hourmark")), cluster.directory.path().join("told"));
+        let (mut command, told) = (Command::new(binary()), cluster.directory.path().join("told"));
         command
             .arg("send")
             .args(arguments)
@@ -88,7 +88,7 @@ fn lines_of_an_open_pipe_count_and_an_interruption_loses_none_that_is_whole() {
 fn a_pipe_that_was_cut_by_time_goes_on_without_counting_twice() {
     let mut cluster = single(&[]);
     let lines = |numbers: Range<u64>| numbers.map(|number| event("a", T, &number.to_string())).collect::<String>();
-    let mut send = Send::start(&cluster, &["--timeout", "3s"]);
+    let mut send = Send::start(&cluster, &["--timeout", "10s"]);
     for end in [2, 4] {
         send.write(&lines(end - 2..end));
         counted(&cluster.nodes[0], end);

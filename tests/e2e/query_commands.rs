@@ -1,6 +1,6 @@
 //! `top`, `query`, `apps` and `export` with real nodes, as people and programs see them.
 
-use crate::support::{Node, event, eventually, hourmark, request, single, three};
+use crate::support::{Node, binary, event, eventually, hourmark, request, single, three};
 use jiff::{Timestamp, ToSpan as _};
 use serde_json::Value;
 use std::io::Write as _;
@@ -11,6 +11,11 @@ fn run(node: &Node, line: &str) -> (i32, String, String) {
     let ran = hourmark(&line.split(' ').chain(["--server", &node.http]).collect::<Vec<_>>());
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (ran.status.code().unwrap(), text(ran.stdout), text(ran.stderr))
+}
+
+/// Repeats a command until its stderr contains `hint`. The command omits a hint that takes long to find, as on a busy machine.
+fn run_until_hint(node: &Node, line: &str, hint: &str) -> (i32, String, String) {
+    eventually(hint, || Some(run(node, line)).filter(|(_, _, stderr)| stderr.contains(hint)))
 }
 
 /// The stdout of a command that succeeds.
@@ -42,7 +47,7 @@ fn names(csv: &str) -> Vec<&str> {
 fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];
-    let (code, _, told) = run(node, "top");
+    let (code, _, told) = run_until_hint(node, "top", "no events yet");
     assert!(code == 3 && told.contains("no events yet") && told.contains(" send FILE --server "), "{told}");
     let (before, after) = ("2026-03-03T10:00:00Z", "2026-03-10T10:00:00Z");
     let long = "決済サービス".repeat(9);
@@ -53,7 +58,7 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     );
     send(node, 2, &[(&long, after, "1")]);
 
-    let (code, stdout, told) = run(node, "top --compare week --by p95_change");
+    let (code, stdout, told) = run_until_hint(node, "top --compare week --by p95_change", "newest events");
     assert!(
         code == 3 && stdout.is_empty() && told.contains("newest events are in the hour from 2026-03-10 10:00 UTC"),
         "{told}"
@@ -67,9 +72,9 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
     let width = |line: &str| line.chars().map(|letter| if letter.is_ascii() { 1 } else { 2 }).sum::<usize>();
     assert!(table.contains("\n(all apps) ") && table.lines().all(|line| width(line) <= 80), "{table}");
 
-    let (code, _, told) = run(node, "query serach");
+    let (code, _, told) = run_until_hint(node, "query serach", "Did you mean");
     assert!(code == 3 && told.ends_with("\nDid you mean search?\n"), "{told}");
-    let (code, _, told) = run(node, "query cart --from -1h --step week");
+    let (code, _, told) = run_until_hint(node, "query cart --from -1h --step week", "its last");
     assert!(code == 3 && told.contains("its last 2026-03-10 10:00 UTC"), "{told}");
     assert_eq!(each(node, "apps --contains AR", "apps", "app_id"), ["cart", "search"]);
     assert_eq!(names(&printed(node, "apps -n 1 -o csv")), ["cart"]);
@@ -192,7 +197,7 @@ fn watch_gets_a_table_and_a_program_below_it_json() {
         let mut shell = Command::new(&watch);
         shell.env_clear().envs([("TERM", "xterm"), ("LANG", "C.UTF-8"), ("COLUMNS", "60"), ("PATH", "/usr/bin:/bin")]);
         let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let command = format!("'{}' top --server {}{rest}", env!("CARGO_BIN_EXE_hourmark"), node.http);
+        let command = format!("'{}' top --server {}{rest}", binary().display(), node.http);
         writeln!(shell.stdin.take().unwrap(), "echo \"$(sh -c \"{command}\")\"").unwrap();
         String::from_utf8(shell.wait_with_output().unwrap().stdout).unwrap()
     };

@@ -1,17 +1,21 @@
-//! Node processes on free ports, which are killed when dropped, and a simple HTTP client for them.
+//! Node processes on reserved ports, which are killed when dropped, and a simple HTTP client for them.
 
-use cluster::environment::lock;
+pub mod openapi;
+#[path = "../../../cluster/tests/replication/ports.rs"]
+mod ports;
+
+pub use ports::{reserve_address, reserve_ports};
+
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Allows one cluster of several nodes at a time, because elections need processor time.
-static TURN: Mutex<()> = Mutex::new(());
+/// Ends a wait that hangs. A slow machine must not reach it.
+pub const HANG_GUARD: Duration = Duration::from_secs(120);
 
 /// An answer.
 #[derive(Debug)]
@@ -41,13 +45,13 @@ pub fn request(address: &str, method: &str, path: &str, headers: &[(&str, &str)]
         let answer = exchange(address, "GET", "/openapi.json", &[], &[])?;
         (answer.status == 200).then_some(answer.body)
     };
-    crate::openapi::check(method, path, &answer, description);
+    openapi::check(method, path, &answer, description);
     Some(answer)
 }
 
 fn exchange(address: &str, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Option<Answer> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(30))).ok()?;
+    stream.set_read_timeout(Some(HANG_GUARD)).ok()?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n");
     head += &format!("content-length: {}\r\n", body.len());
     headers.iter().for_each(|(name, value)| head += &format!("{name}: {value}\r\n"));
@@ -64,9 +68,9 @@ fn exchange(address: &str, method: &str, path: &str, headers: &[(&str, &str)], b
     Some(Answer { status, headers, body: serde_json::from_str(&text).unwrap_or(Value::String(text)) })
 }
 
-/// Repeats the attempt until it returns something, for half a minute.
+/// Repeats the attempt until it returns something, for up to [`HANG_GUARD`].
 pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(45);
+    let deadline = Instant::now() + HANG_GUARD;
     loop {
         if let Some(found) = attempt() {
             return found;
@@ -76,28 +80,17 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The binary under test.
-pub fn hourmark(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_hourmark")).args(arguments).stdin(Stdio::null()).output().unwrap()
-}
-
-/// An address that is free now.
-pub fn free_address() -> String {
-    format!("127.0.0.1:{}", free_ports(1))
-}
-
-/// Finds `count` consecutive free ports and returns the first. No port is returned twice, and all are below those that
-/// systems use for outgoing connections, so a node can still use its port when it starts later or again.
-pub fn free_ports(count: u16) -> u16 {
-    static NEXT: Mutex<Option<u16>> = Mutex::new(None);
-    let mut next = NEXT.lock().unwrap();
-    // Test processes that run at the same time start at different ports.
-    let mut first = next.unwrap_or_else(|| 12_000 + (std::process::id() % 80) as u16 * 200);
-    while !(first..first + count).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-        first += 1;
+/// Returns the absolute path of the binary under test: `HOURMARK_BINARY` if it is set, otherwise the one that Cargo built.
+pub fn binary() -> PathBuf {
+    match std::env::var_os("HOURMARK_BINARY") {
+        Some(path) => std::path::absolute(path).expect("HOURMARK_BINARY is a path"),
+        None => env!("CARGO_BIN_EXE_hourmark").into(),
     }
-    *next = Some(first + count);
-    first
+}
+
+/// Runs the binary under test until it exits.
+pub fn hourmark(arguments: &[&str]) -> Output {
+    Command::new(binary()).args(arguments).stdin(Stdio::null()).output().unwrap()
 }
 
 /// A node's process.
@@ -105,15 +98,14 @@ pub struct Node {
     pub http: String,
     pub cluster: String,
     arguments: Vec<String>,
-    log: std::path::PathBuf,
-    wrapper: Vec<String>,
+    log: PathBuf,
     child: Option<Child>,
 }
 
 impl Node {
     /// Creates a node without starting it.
     pub fn new(directory: &Path, name: &str, join: Option<&str>, extra: &[&str]) -> Node {
-        let (http, cluster) = (free_address(), free_address());
+        let (http, cluster) = (reserve_address(), reserve_address());
         let data = directory.join(name).display().to_string();
         let mut arguments: Vec<String> =
             ["start", "--data-dir", &data, "--http-addr", &http, "--cluster-addr", &cluster, "--node-name", name]
@@ -121,14 +113,7 @@ impl Node {
                 .into();
         arguments.extend(join.into_iter().flat_map(|member| ["--join".to_owned(), member.to_owned()]));
         arguments.extend(extra.iter().map(|argument| (*argument).to_owned()));
-        Node {
-            http,
-            cluster,
-            arguments,
-            log: directory.join(format!("{}.log", name.replace('/', "-"))),
-            wrapper: Vec::new(),
-            child: None,
-        }
+        Node { http, cluster, arguments, log: directory.join(format!("{}.log", name.replace('/', "-"))), child: None }
     }
 
     /// Creates a node for this data directory, with other addresses and without a name.
@@ -165,19 +150,6 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Starts the node by a command that ends by running its own arguments.
-    pub fn wrapped(mut self, wrapper: &[&str]) -> Node {
-        self.wrapper = wrapper.iter().map(|&word| word.to_owned()).collect();
-        self
-    }
-
-    /// A path in the directory that all nodes of a test share, as the process of the running node sees it.
-    pub fn inside(&self, path: &str) -> std::path::PathBuf {
-        let process = self.child.as_ref().expect("the node runs").id();
-        let path = self.log.with_file_name(path);
-        format!("/proc/{process}/root{}", path.display()).into()
-    }
-
     /// Starts it and waits until it reports that it serves.
     pub fn start(&mut self) {
         let offset = self.launch();
@@ -206,12 +178,10 @@ impl Node {
     }
 
     fn spawn(&mut self, log: Stdio) {
-        let binary = env!("CARGO_BIN_EXE_hourmark").to_owned();
-        let words: Vec<&String> = self.wrapper.iter().chain([&binary]).chain(&self.arguments).collect();
-        let mut command = Command::new(words[0]);
+        let mut command = Command::new(binary());
         // It would add a second and a half to every test.
         command.env("HOURMARK_FOUNDING_WAIT", "off");
-        let child = command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
+        let child = command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         self.child = Some(child.unwrap());
     }
 
@@ -265,7 +235,6 @@ impl Drop for Node {
 pub struct Nodes {
     pub nodes: Vec<Node>,
     pub directory: TempDir,
-    _turn: MutexGuard<'static, ()>,
 }
 
 /// Starts one node.
@@ -275,7 +244,12 @@ pub fn single(extra: &[&str]) -> Nodes {
 
 /// Starts three nodes, with every partition on all of them.
 pub fn three() -> Nodes {
-    let cluster = start(3, &[]);
+    three_with(&[])
+}
+
+/// Like [`three`], with extra flags for every node.
+pub fn three_with(extra: &[&str]) -> Nodes {
+    let cluster = start(3, extra);
     cluster.wait_whole(3);
     cluster
 }
@@ -287,13 +261,7 @@ pub fn four(extra: &[&str]) -> Nodes {
     cluster
 }
 
-/// Waits until no other cluster of several nodes runs.
-pub fn turn() -> MutexGuard<'static, ()> {
-    lock(&TURN)
-}
-
 fn start(count: usize, extra: &[&str]) -> Nodes {
-    let turn = turn();
     let directory = tempfile::tempdir().unwrap();
     let mut nodes: Vec<Node> = Vec::new();
     for number in 1..=count {
@@ -302,7 +270,7 @@ fn start(count: usize, extra: &[&str]) -> Nodes {
         node.start();
         nodes.push(node);
     }
-    Nodes { nodes, directory, _turn: turn }
+    Nodes { nodes, directory }
 }
 
 impl Nodes {

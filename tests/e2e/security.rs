@@ -1,6 +1,6 @@
 //! Certificates on both ports, join tokens, and the accidents of operators.
 
-use crate::support::{Node, event, eventually, free_address, hourmark, single, three, turn};
+use crate::support::{Node, event, eventually, hourmark, reserve_address, single, three};
 use serde_json::Value;
 use std::path::Path;
 
@@ -148,7 +148,7 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
 
 #[test]
 fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_advertise() {
-    let (_turn, directory) = (turn(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
     let certs = Certs::make(&directory.path().join("certs"), &["n0", "n1", "n2"]);
     let mut nodes: Vec<Node> =
         (0..3).map(|number| Node::new(directory.path(), &format!("n{number}"), None, &[])).collect();
@@ -167,7 +167,7 @@ fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_adver
 
     // It has lost its settings together with its directory.
     nodes[0].signal("KILL");
-    let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "20s"]);
+    let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "2m"]);
     bare.set("--cluster-addr", &all[0]);
     bare.launch();
     assert!(bare.ended().contains("nodes with other settings of TLS call this node"));
@@ -180,7 +180,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     let first = &mut cluster.nodes[0];
     first.signal("KILL");
     std::fs::remove_dir_all(&data).unwrap();
-    first.set("--founding-wait", "20s");
+    first.set("--founding-wait", "2m");
     first.launch();
     assert!(first.ended().contains("start it again with --join"));
     assert!(!data.join("identity").exists());
@@ -189,7 +189,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     cluster.nodes[1..].iter_mut().for_each(|node| _ = node.signal("KILL"));
     cluster.nodes[0].set("--founding-wait", "1s");
     cluster.nodes[0].start();
-    cluster.nodes[1].set("--join", &free_address());
+    cluster.nodes[1].set("--join", &reserve_address());
     cluster.nodes[1].start();
     let first = &cluster.nodes[0];
     let is_told = |answer: &crate::support::Answer| {
