@@ -13,11 +13,13 @@ pub use hourmark_server::http;
 
 /// API keys, scopes and quotas, and the routes that manage them.
 pub mod access {
-    pub use hourmark_auth::{RequestQuota as Allowance, *};
-    pub use hourmark_server::access::{
-        AuditResponse as AuditAnswer, JoinTokenResponse as JoinTokenAnswer, KeyResponse as KeyAnswer,
-        KeysResponse as KeysAnswer, *,
+    pub use hourmark_api::{
+        AuditEntry, AuditResponse as AuditAnswer, AuditResponse, JoinTokenRequest,
+        JoinTokenResponse as JoinTokenAnswer, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse as KeyAnswer,
+        KeyResponse, KeysResponse as KeysAnswer, KeysResponse, TokensRevoked,
     };
+    pub use hourmark_auth::{RequestQuota as Allowance, *};
+    pub use hourmark_server::access::*;
 }
 
 /// The routes for operators, with their requests and responses.

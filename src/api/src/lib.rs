@@ -3,9 +3,14 @@
 //! The server writes these types and the command line parses them, so the two cannot disagree. Fields that older versions do not send are
 //! optional when parsing.
 
+mod access;
 mod admin;
 mod erasures;
 
+pub use access::{
+    AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
+    TokensRevoked,
+};
 pub use admin::{
     ClusterResponse, Digest, DigestResponse, NodeChange, NodeResponse, NodeState, PartitionResponse,
     QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,

@@ -4,7 +4,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::Outcome;
 use crate::output;
 use crate::output::{Format, Output, Table, json};
-use hourmark_server::access::AuditResponse;
+use hourmark_api::AuditResponse;
 use std::time::Duration;
 
 /// Show who has changed the cluster or erased, and when

@@ -6,8 +6,8 @@ use crate::failure::Outcome;
 use crate::output;
 use crate::output::json;
 use crate::process::tell;
+use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
-use hourmark_server::access::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use std::time::Duration;
 
 /// Make a token that lets a new node into a cluster whose nodes have certificates

@@ -8,10 +8,10 @@ use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
+use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
 use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_model::domain::{format_bytes, parse_bytes};
-use hourmark_server::access::{KeyChange, KeyRequest, KeysResponse};
 use std::time::Duration;
 
 /// Create, list and remove the keys that clients show

@@ -10,13 +10,13 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, SecretHash};
+use hourmark_api::{AuditEntry, AuditResponse};
 use hourmark_auth::account::Account;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
-use utoipa::ToSchema;
 
 /// How long an answer waits for its outcome to be recorded. Without that the record says that it is not known.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(2);
@@ -125,35 +125,6 @@ fn bounded(what: &str) -> String {
     let mut kept: String = what.chars().filter(|letter| !letter.is_control()).take(WHAT_MAX).collect();
     kept.extend(what.chars().nth(WHAT_MAX).map(|_| '…'));
     kept
-}
-
-/// The newest records of the audit.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = AuditAnswer)]
-pub struct AuditResponse {
-    /// The oldest first.
-    pub records: Vec<AuditEntry>,
-}
-
-/// Something that changed the cluster or erased, or was meant to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct AuditEntry {
-    /// When it was asked for.
-    #[schema(example = "2026-11-22T20:15:03Z")]
-    pub time: String,
-    /// A key, a node's certificate, or `anybody` in an open cluster.
-    #[schema(example = "key ops")]
-    pub who: String,
-    /// The address that it came from; behind a proxy, the proxy's.
-    pub from: String,
-    /// The node that was asked.
-    pub node: u64,
-    /// What was asked for.
-    #[schema(example = "remove node 3 by force")]
-    pub what: String,
-    /// `done`, or `refused` or `not known` with a status; null while it is being done, or if its node or client went away.
-    #[schema(required)]
-    pub outcome: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -9,97 +9,22 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use cluster::{Secret, SecretHash};
+use hourmark_api::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
 use hourmark_auth::key;
 use hourmark_auth::key::{KEY_PREFIX, KEYS_MAX, Key, Keys, Right, check_name};
 use hourmark_auth::quota::Quota;
 use hourmark_auth::scope::Scope;
 use hourmark_model::domain::parse_duration;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use utoipa::ToSchema;
 
 /// How long an answer waits for all nodes to have the change on their disks: several of their reports.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The pause in which this node learns of newer keys.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
-
-/// A key to create.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct KeyRequest {
-    /// What lists, refusals and the audit call it.
-    #[schema(example = "checkout-servers")]
-    pub name: String,
-    /// At least one.
-    pub can: Vec<Right>,
-    /// Names of apps, and prefixes with a `*` at their end; without it, all apps.
-    #[schema(example = json!(["checkout*"]))]
-    pub apps: Option<Vec<String>>,
-    /// After how long it ends; without it, never.
-    #[schema(example = "90d")]
-    pub expires: Option<String>,
-    /// Events that it may send to each node.
-    #[schema(minimum = 1)]
-    pub events_per_second: Option<u64>,
-    /// Apps without events that it may begin through each node.
-    #[schema(minimum = 1)]
-    pub new_apps_per_hour: Option<u64>,
-    /// Bytes of its requests in progress at each node.
-    #[schema(minimum = 1)]
-    pub bytes_in_flight: Option<u64>,
-    /// The SHA-256, in hexadecimal, of a random secret that the caller has drawn. The request may then be repeated. Without it the
-    /// node draws the secret.
-    pub secret_sha256: Option<String>,
-}
-
-/// A key, without its secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = KeyAnswer)]
-pub struct KeyResponse {
-    /// Its name.
-    pub name: String,
-    /// What it allows.
-    pub can: Vec<Right>,
-    /// The apps that it is for.
-    pub apps: Vec<String>,
-    /// When it was created.
-    pub created: String,
-    /// When it ends.
-    #[schema(required)]
-    pub expires: Option<String>,
-    /// Events that it may send to each node.
-    #[schema(required)]
-    pub events_per_second: Option<u64>,
-    /// Apps without events that it may begin through each node.
-    #[schema(required)]
-    pub new_apps_per_hour: Option<u64>,
-    /// Bytes of its requests in progress at each node.
-    #[schema(required)]
-    pub bytes_in_flight: Option<u64>,
-}
-
-/// All keys.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = KeysAnswer)]
-pub struct KeysResponse {
-    /// By name.
-    pub keys: Vec<KeyResponse>,
-}
-
-/// What has become of a change of the keys.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct KeyChange {
-    /// The secret of a new key, if the node has drawn it. It is shown only here.
-    #[schema(required)]
-    pub secret: Option<String>,
-    /// Whether the cluster has an admin key for all apps now, so that every request needs a key.
-    pub closed: bool,
-    /// Nodes that have not confirmed the change. They go by the keys that they know until they catch up.
-    pub pending_nodes: Vec<u64>,
-}
 
 /// The keys, without their secrets.
 #[utoipa::path(get, path = "/v1/keys", tag = "access", responses(

@@ -7,11 +7,9 @@ mod keys;
 mod rules;
 mod tokens;
 
-pub use audit::{Audit, AuditEntry, AuditResponse};
+pub use audit::Audit;
 pub use caller::{Caller, presented_secret};
 pub use gate::KeyGate;
-pub use keys::{KeyChange, KeyRequest, KeyResponse, KeysResponse};
-pub use tokens::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 
 use crate::http::Endpoints;
 use axum::Router;

@@ -9,43 +9,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use cluster::{AppendError, JoinToken, Secret};
-use serde::{Deserialize, Serialize};
+use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use tokio::time::Instant;
-use utoipa::ToSchema;
 
 /// What a join token begins with.
 const TOKEN_PREFIX: &str = "hm_join_";
-
-/// The limits of a join token.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct JoinTokenRequest {
-    /// After how long it ends.
-    #[schema(example = "1h")]
-    pub expires: String,
-    /// How many nodes it lets in.
-    #[schema(minimum = 1, maximum = 4294967295u32, example = 1)]
-    pub uses: u32,
-}
-
-/// A new join token.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = JoinTokenAnswer)]
-pub struct JoinTokenResponse {
-    /// It is shown only here.
-    pub token: String,
-    /// What the audit calls it.
-    pub id: String,
-    /// When it ends.
-    pub expires: String,
-}
-
-/// What was revoked.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct TokensRevoked {
-    /// Tokens that could still have let a node in.
-    pub revoked: u64,
-}
 
 /// Makes a token that lets new nodes into a cluster whose nodes have certificates.
 #[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
