@@ -1,23 +1,15 @@
-//! The one place that every request of the HTTP port passes before any route or shortcut sees it.
+//! Decides whether an API key may make a request. `middleware` applies the decision to every request.
 
-use super::audit::Audit;
-use super::caller::presented_secret;
-use super::rules::{Requirement, changes_something};
-use crate::dashboard;
-use crate::http::{Gate, Peer, Problem, Routes, weight};
-use axum::extract::Request;
-use axum::http::{HeaderValue, Method, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use super::rules::Requirement;
+use crate::http::{Peer, Problem};
+use axum::http::StatusCode;
 use cluster::environment::Environment;
 use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use hourmark_auth::account::Account;
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::AccessMetrics;
 use hourmark_model::domain::EventTime;
-use std::future::ready;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -47,7 +39,8 @@ impl KeyGate {
         refuses_plain: bool,
         metrics: AccessMetrics,
     ) -> KeyGate {
-        let (environment, keyring) = (environment.clone(), Keyring::new(admin_key, &environment.tasks));
+        let keyring = Keyring::new(admin_key, &environment.tasks);
+        let environment = environment.clone();
         KeyGate(Arc::new(Shared { environment, keyring, refuses_plain, cluster: OnceLock::new(), metrics }))
     }
 
@@ -68,6 +61,10 @@ impl KeyGate {
 
     pub(super) fn environment(&self) -> &Environment {
         &self.0.environment
+    }
+
+    pub(super) fn metrics(&self) -> &AccessMetrics {
+        &self.0.metrics
     }
 
     pub(super) fn table(&self) -> Result<Arc<Table>, Problem> {
@@ -116,7 +113,7 @@ impl KeyGate {
         }
     }
 
-    fn admit(
+    pub(super) fn admit(
         &self,
         secret: Option<SecretHash>,
         need: Requirement,
@@ -137,53 +134,6 @@ impl KeyGate {
         }
         Ok(account)
     }
-}
-
-impl Gate for KeyGate {
-    fn pass(&self, mut request: Request, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response> {
-        let need = Requirement::of(request.method(), request.uri().path());
-        if need == Requirement::Nothing {
-            return routes.answer(request);
-        }
-        let shown = request.headers().get(header::AUTHORIZATION);
-        let secret = shown.and_then(|shown| presented_secret(shown.as_bytes())).map(|secret| SecretHash::of(&secret));
-        let account = match self.admit(secret, need, peer) {
-            Ok(account) => account,
-            Err(problem) => {
-                self.0.metrics.refused.inc();
-                return ready(refusal(&request, problem)).boxed();
-            }
-        };
-        if let Some(account) = account.as_ref().filter(|account| account.is_limited()) {
-            request.extensions_mut().insert(account.clone());
-        }
-        if !changes_something(request.method(), need) {
-            return routes.answer(request);
-        }
-        let audit = Audit::open(self, &request, peer, account.as_deref(), secret, need);
-        request.extensions_mut().insert(audit.clone());
-        routes.answer(request).then(|response| audit.close(response)).boxed()
-    }
-}
-
-/// The answer to a request that does not pass. Basic makes a browser ask its user in a dialog; the dashboard has its own form, so
-/// neither the page nor its requests are offered that.
-fn refusal(request: &Request, problem: Problem) -> Response {
-    let mut response = problem.into_response();
-    if response.status() != StatusCode::UNAUTHORIZED {
-        return response;
-    }
-    let wants_page = request.method() == Method::GET
-        && request.uri().path() == "/"
-        && weight(request.headers(), &header::ACCEPT, "text/html") > 0.0;
-    if wants_page {
-        response = (StatusCode::UNAUTHORIZED, dashboard::page()).into_response();
-    } else if !request.headers().contains_key("x-requested-with") {
-        let basic = HeaderValue::from_static(r#"Basic realm="Hourmark: any user, and a key as the password""#);
-        response.headers_mut().append(header::WWW_AUTHENTICATE, basic);
-    }
-    response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-    response
 }
 
 fn starting() -> Problem {

@@ -1,9 +1,17 @@
-//! The gate of the HTTP port, what it hands to handlers, and the routes of keys, join tokens and the audit.
+//! Authentication, authorization and the audit log, and the routes that manage API keys and join tokens.
+//!
+//! ```text
+//!  request ─▶ middleware: which key? may it use this route? ─▶ handler: is the app in its scope? is its quota used up?
+//!               └─ if the request changes anything: an audit record before and after
+//! ```
+//!
+//! A route that `rules.rs` does not list requires an admin key for all apps, so a new route is protected by default.
 
 mod audit;
 mod caller;
 mod gate;
 mod keys;
+mod middleware;
 mod rules;
 mod tokens;
 
