@@ -1,16 +1,18 @@
-//! On a partition's leader: folds committed events into open windows, and carries these into the stored rollups by checkpoints.
+//! Aggregates a partition's committed events into open hour windows, and moves them into the stored rollups with checkpoints.
+//!
+//! The actors run on the partition's leader:
 //!
 //! ```text
 //!   leaderships ──▶ NodeSupervisor            one per node
-//!                      └─ PartitionSupervisor  one per partition that is or was led here: restarts, quarantine, stalls
-//!                            └─ Aggregator     while leading, bound to the term; pulls the log, proposes checkpoints
+//!                      └─ PartitionSupervisor  one per partition that is or was led here; handles restarts, quarantine and stalls
+//!                            └─ Aggregator     one per term; reads the log and proposes checkpoints
 //! ```
 //!
 //! Three rules make every entry count exactly once:
-//! - The stored rollups hold every entry up to `consumed`.
-//! - A checkpoint adds the entries after its `base`, up to and including `through`. It is applied only if `base` is `consumed`, so of
-//!   two aggregators that compete (that of an old term, or one that was restarted) only one adds them.
-//! - What no checkpoint has added yet is read from the log again, which keeps everything after `consumed`.
+//! - The stored rollups contain every entry up to `consumed`.
+//! - A checkpoint adds the entries after its `base`, up to and including `through`. Replicas apply it only if `base` equals `consumed`.
+//!   So if two aggregators compete, for example after a restart or a leader change, only one of them adds those entries.
+//! - Entries that no checkpoint has added yet are read again from the log, which keeps everything after `consumed`.
 
 mod actors;
 mod partition;

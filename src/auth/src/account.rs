@@ -12,7 +12,9 @@ use std::time::Duration;
 /// A key on this node.
 #[derive(Debug)]
 pub struct Account {
+    /// The name of the key.
     pub name: String,
+    /// The key's rights, scope and quotas.
     pub key: Key,
     events: Option<Mutex<Bucket>>,
     new_apps: Option<Mutex<Bucket>>,

@@ -42,12 +42,17 @@ impl fmt::Display for Right {
 /// What a cluster knows of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key {
+    /// The hash of the secret. The secret itself is never stored.
     pub hash: SecretHash,
+    /// The kinds of requests that the key may make.
     pub rights: BTreeSet<Right>,
+    /// The apps that the key may read and write.
     pub apps: Scope,
     /// In ms since 1970.
     pub created_ms: u64,
+    /// When the key expires, in ms since 1970; `None` if never.
     pub expires_ms: Option<u64>,
+    /// The limits that each node applies to the key.
     pub quota: Quota,
 }
 
@@ -55,6 +60,7 @@ pub struct Key {
 pub type Keys = BTreeMap<String, Key>;
 
 impl Key {
+    /// Whether the key has this right. An admin key has all rights.
     pub fn can(&self, right: Right) -> bool {
         self.rights.contains(&right) || self.rights.contains(&Right::Admin)
     }
@@ -64,6 +70,7 @@ impl Key {
         self.can(Right::Admin) && self.apps.is_all()
     }
 
+    /// Whether the key has expired at `now_ms`, in ms since 1970.
     pub fn has_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
     }
@@ -81,6 +88,7 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
     }
 }
 
+/// Encodes all keys for the cluster's metadata.
 pub fn encode(keys: &Keys) -> Bytes {
     codec::seal_value(VERSION, keys)
 }

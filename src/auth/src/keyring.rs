@@ -25,19 +25,24 @@ pub struct Keyring {
 /// One revision of the keys.
 #[derive(Debug, Default)]
 pub struct Table {
+    /// Increases with every change of the stored keys.
     pub revision: u64,
+    /// The keys in the cluster's metadata.
     pub stored: Keys,
+    /// The stored keys and this node's own admin key, by the hash of their secret.
     pub accounts: BTreeMap<SecretHash, Arc<Account>>,
     /// Whether a request needs a key.
     pub is_closed: bool,
 }
 
 impl Keyring {
+    /// Creates a keyring that has no keys until [`Keyring::follow`] is called. `admin_key` is valid on this node only.
     pub fn new(admin_key: Option<&Secret>, tasks: &Tasks) -> Keyring {
         let own = admin_key.map(Secret::hash);
         Keyring { source: OnceLock::new(), own, tasks: tasks.clone(), last: RwLock::default() }
     }
 
+    /// Reads the keys from `source` from now on. Must be called only once.
     pub fn follow(&self, source: Arc<dyn KeySource>) {
         assert!(self.source.set(source).is_ok(), "a node has one copy of the metadata");
     }

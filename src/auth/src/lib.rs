@@ -1,12 +1,10 @@
-//! Who may do what, how much of it, and who did.
+//! API keys, and the scopes and quotas that limit them. This crate decides; `hourmark-server` applies the decisions to requests.
 //!
-//! ```text
-//!  request ─▶ gate: whose key? may it use this route? ─▶ handler: is this app in its scope? is its quota used up?
-//!               └─ if it changes anything: a record in the audit, before and after
-//! ```
+//! A [`key::Key`] has rights, a [`Scope`] of apps and a [`quota::Quota`]. Keys are stored in the cluster's metadata, and each node
+//! follows them in its [`keyring::Keyring`]. Quotas are counted per node, in the key's [`Account`]. [`KnownApps`] limits the number of
+//! apps in the cluster.
 //!
-//! A cluster is open until it has an admin key for all apps. A route that `http/rules.rs` does not name needs such a key, so a new
-//! route is closed until somebody opens it. Keys and the audit are in the cluster's metadata; quotas are counted by each node alone.
+//! Requests need no key until the cluster has an admin key for all apps.
 
 pub mod account;
 mod apps;

@@ -7,7 +7,9 @@ use tokio::time::Instant;
 /// The limits of a key; `None` is no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
+    /// The rate at which the key may send events.
     pub events_per_second: Option<u64>,
+    /// The rate at which the key may send the first event of an app.
     pub new_apps_per_hour: Option<u64>,
     /// Of the bodies of its requests in progress, after decompression.
     pub bytes_in_flight: Option<u64>,

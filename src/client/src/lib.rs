@@ -1,11 +1,11 @@
-//! The HTTP client of the command line and of tests: one cluster, several servers, safe retries.
+//! An HTTP client for one cluster, with failover between its nodes and safe retries.
 //!
-//! A request goes to one server. If that does not answer, or answers with a status that allows a retry (408, 429, 5xx), the
-//! next one is tried. A server that failed is skipped for a while, longer after each failure, and at least as long as its
-//! `Retry-After` says. Every request may be sent twice without harm: questions change nothing, erasures carry a key, and
-//! events a producer and a sequence. So a failed attempt is only reported when the time for retries is over.
+//! A request goes to one server. If that server does not respond, or returns a status that allows a retry (408, 429, 5xx), the client
+//! tries the next one. A failed server is skipped for a time that grows with each failure and is at least its `Retry-After`.
 //!
-//! What will not pass by itself is reported at once: a redirect, a refused certificate, and for questions the error page of a proxy.
+//! Every request is safe to repeat: queries change nothing, erasures carry an idempotency key, and events carry a producer and a
+//! sequence number. So the client reports a failure only when the time for retries is over. It reports permanent failures immediately:
+//! a redirect, a rejected certificate, or a proxy's error page in response to a query.
 
 mod attempt;
 mod download;

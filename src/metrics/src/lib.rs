@@ -1,10 +1,10 @@
-//! All metrics of a node, with name, unit and help text.
+//! All metrics of a node, with their names, units and help texts.
 //!
-//! Each module counts in its own struct here; clones share their counters. Figures that other parts keep anyway
-//! (log, replication, disk) are not counted again: the [`GaugeCollector`] shows their current values when `/metrics` is asked for.
-//! Each node has its own registry, and the text always has the same order.
+//! Each crate counts in its own struct of [`Metrics`]; clones share their counters. Values that other parts already track (log,
+//! replication, disk) are not counted twice: the [`GaugeCollector`] reports them at each scrape. Each node has its own registry, and the
+//! metrics always appear in the same order.
 //!
-//! The text has the format of Prometheus (0.0.4), or OpenMetrics 1.0 for clients that prefer it.
+//! The output is in the Prometheus text format (0.0.4), or in OpenMetrics 1.0 for clients that prefer it.
 
 mod access;
 mod exposition;

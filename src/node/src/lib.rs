@@ -1,8 +1,9 @@
-//! Builds all parts of a node from the configuration and the environment, connects them, and starts and stops them in order.
-//! No other module knows all parts.
+//! A complete node: builds every part from the configuration and the environment, connects the parts, and starts and stops them in order.
 //!
-//! A new setting is passed to the part that needs it in this file. The functions `…_config` and `…_settings` do that for
-//! most of them. A new route needs no change here, as long as its module has what it needs.
+//! The ingest, aggregate, store and query crates do not depend on each other. Each declares what it needs as a trait, and this crate
+//! implements those traits.
+//!
+//! To pass a new setting to its part, extend the `…_config` and `…_settings` functions in this file.
 
 mod admin;
 mod append;

@@ -1,30 +1,29 @@
-//! The stored rollups of a replica: a partition's state machine, its rows on disk, and reads of them.
+//! The replicated state machine of a partition: deduplication, and the stored rollups in sled.
 //!
 //! ```text
-//!   committed entries ──▶ apply ──▶ memory ──▶ write-out ──▶ rows, synced
-//!                           │         │                             │
-//!                           ▼         └─ Reader: rows, memory first ┘
-//!              answer: verdicts, or what became of a checkpoint
+//!   committed entries ──▶ apply ──▶ memory ──▶ flush ──▶ rows on disk
+//!                           │         │                      │
+//!                           ▼         └─ Reader: memory first, then rows
+//!              deduplication results, or the result of a checkpoint
 //! ```
 //!
-//! A partition is written out a minute after `consumed` moved, or earlier if much has changed ([`Policy`]). While too much waits for
-//! that, no further checkpoint is merged, so memory does not grow with what comes in.
+//! A partition is flushed a minute after `consumed` has advanced, or earlier if much has changed ([`Policy`]). While too much is waiting
+//! for a flush, no further checkpoint is merged, so memory does not grow with the ingest rate.
 //!
 //! Invariants:
-//! - The stored rollups are exactly the fold of the log's entries up to `consumed`, each event counted at most once, less what
-//!   commands among them have erased.
-//! - The state on disk is that of one `consumed`: rollups, producers' windows and counters are written in one batch.
-//! - What [`PartitionState`] reports as durable survives a power cut.
-//! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, wrote out or installed a snapshot.
-//! - A broken invariant (an event that is not accounted for, a damaged row) stops the node. It never becomes an answer.
+//! - The stored rollups are exactly the aggregate of the log's entries up to `consumed`, with each event counted at most once, minus
+//!   what commands among those entries have erased.
+//! - The state on disk belongs to one `consumed`: rollups, producer sequences and counters are written in one batch.
+//! - What [`PartitionState`] reports as durable survives a power failure.
+//! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
+//! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
 //!
-//! When a damaged row is found, a marker is left in the data directory and the node stops. At its next start that partition
-//! begins empty, and is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its
-//! partitions are rebuilt. sled may open damaged files without an error, so each state is read whole some time after it was
-//! opened, and compared with its digest.
+//! When a node finds a damaged row, it leaves a marker in the data directory and stops. At the next start that partition is empty, and
+//! is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its partitions are rebuilt.
+//! sled may open damaged files without an error, so each partition is read completely some time after it was opened, and compared with
+//! its digest.
 //!
-//! Reading order: `identities` (verdicts), `tail`, `state`, `apply`, `blocks`, `packing`, `write_out`, `snapshot`, `install`,
-//! `reader`, `upkeep`, `erase`, `tombstones`, `sweep`.
+//! Reading order: `dedup`, `state`, `blocks`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`.
 
 mod blocks;
 mod dedup;
