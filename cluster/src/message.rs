@@ -24,7 +24,7 @@ pub const FORWARD: u8 = 16;
 pub const CALL: u8 = 17;
 /// What a node leads, and how its disk is (`status::Report`).
 pub const REPORT: u8 = 18;
-/// The controller asks a leader to hand over (`steward`).
+/// The controller asks a leader to hand over (`controller`).
 pub const HAND_OVER: u8 = 19;
 
 /// A new node asks to enter, or a restarted one tells its address (`membership::join`). The only kind that nodes without an

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 pub struct RequestHandler {
     node: OnceLock<Weak<Node>>,
     machine: OnceLock<Weak<Machine>>,
-    /// Until it has begun, this node talks to strangers only.
+    /// Until it has begun, this node talks to unknown peers only.
     incarnation: OnceLock<Incarnation>,
     /// The nodes that wanted a connection before that.
     callers: Mutex<BTreeSet<NodeId>>,
@@ -97,7 +97,7 @@ impl Handler for RequestHandler {
         }
     }
 
-    fn accept_stranger(&self, certificate: Option<&Certificate>, request: Request, reply: Reply) {
+    fn accept_unknown_peer(&self, certificate: Option<&Certificate>, request: Request, reply: Reply) {
         let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
         let (own, certificate) = (self.incarnation.get().cloned(), certificate.cloned());
         node.clone().environment().tasks.spawn("join", async move {
@@ -178,7 +178,7 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
                 node.incarnations.note_log(from, log);
                 node.reports.note_build(from, build);
                 progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));
-                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of an `JoinRequest::Announce`.
+                // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of a `JoinRequest::Announce`.
                 if !address.is_empty() {
                     node.machine.note_address(from, &address);
                 }

@@ -81,7 +81,7 @@ pub async fn decide(node: &Arc<Node>, command: &Command, deadline: Instant) -> J
     }
 }
 
-/// As much of what a stranger says as an audit should keep.
+/// As much of what an unknown peer says as an audit should keep.
 fn bounded(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control()).take(100).collect()
 }

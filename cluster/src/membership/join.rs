@@ -6,7 +6,7 @@
 
 use super::command::{NodeAddress, Outcome};
 use super::founding::NewNode;
-use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_stranger};
+use crate::transport::{CallError, Gate, Identity, Incarnation, IncarnationRefusal, Request, call_as_unknown_peer};
 use crate::{envelope, message};
 use cluster_base::environment::Environment;
 use cluster_base::{ClusterId, GroupId, LogPosition, NodeId, NodeState};
@@ -82,7 +82,7 @@ pub async fn ask(
 ) -> Result<(Identity, JoinResponse), String> {
     let header = envelope::encode(ask);
     let request = Request { kind: message::JOIN, group: GroupId::METADATA, header, body: Vec::new() };
-    let answered = call_stranger(environment, gate, address, request, Instant::now() + timeout).await;
+    let answered = call_as_unknown_peer(environment, gate, address, request, Instant::now() + timeout).await;
     let (identity, response) = answered.map_err(|error: CallError| error.to_string())?;
     let answer: JoinResponse = envelope::decode(&response.header).map_err(|error| error.to_string())?;
     Ok((identity, answer))

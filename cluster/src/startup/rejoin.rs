@@ -1,7 +1,7 @@
 //! Before a restarted node talks to the others as a member, it asks them whether it may: whether its directory is the newest that they
 //! have seen, and no other process runs as this node.
 //!
-//! It asks as a stranger, and nobody notes its incarnation. So a wrong copy can be started any number of times, and neither harms the right
+//! It asks as an unknown peer, and nobody notes its incarnation. So a wrong copy can be started any number of times, and neither harms the right
 //! directory nor comes nearer to being taken for it.
 
 use crate::error::Error;

@@ -400,7 +400,7 @@ pub(super) fn outcome_of(received: Received, peer: &Arc<str>) -> Result<Result<R
     Ok(match received.prelude.frame {
         FrameType::Response => Ok(Response { header: received.header.clone(), body: received.body() }),
         FrameType::Failure(FailureReason::Unanswered) => Err(CallError::Unanswered),
-        FrameType::Failure(FailureReason::NotForStrangers) => {
+        FrameType::Failure(FailureReason::NotForUnknownPeers) => {
             Err(CallError::Refused { peer: peer.clone(), reason: "only nodes of its cluster may ask this".into() })
         }
         other => return Err(FrameError::Unexpected(other)),

@@ -55,7 +55,7 @@ pub(super) enum FailureReason {
     /// The request was dropped without an answer.
     Unanswered,
     /// Only nodes of the cluster may ask this.
-    NotForStrangers,
+    NotForUnknownPeers,
 }
 
 /// How large a frame may be where it is read.
@@ -128,7 +128,7 @@ impl FrameType {
             FrameType::Request(kind) => (3, kind),
             FrameType::Response => (4, 0),
             FrameType::Failure(FailureReason::Unanswered) => (5, 0),
-            FrameType::Failure(FailureReason::NotForStrangers) => (5, 1),
+            FrameType::Failure(FailureReason::NotForUnknownPeers) => (5, 1),
         }
     }
 
@@ -139,7 +139,7 @@ impl FrameType {
             (3, kind) => FrameType::Request(kind),
             (4, 0) => FrameType::Response,
             (5, 0) => FrameType::Failure(FailureReason::Unanswered),
-            (5, 1) => FrameType::Failure(FailureReason::NotForStrangers),
+            (5, 1) => FrameType::Failure(FailureReason::NotForUnknownPeers),
             _ => return Err(FrameError::Type(code, kind)),
         })
     }
@@ -283,7 +283,7 @@ mod tests {
             any::<u8>().prop_map(FrameType::Request),
             Just(FrameType::Response),
             Just(FrameType::Failure(FailureReason::Unanswered)),
-            Just(FrameType::Failure(FailureReason::NotForStrangers)),
+            Just(FrameType::Failure(FailureReason::NotForUnknownPeers)),
         ]
     }
 

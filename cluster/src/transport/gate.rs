@@ -33,7 +33,7 @@ impl Gate {
         self.0.as_ref().is_none_or(|(_, roster)| roster.allows_plain())
     }
 
-    /// `claim`: who the peer says it is; `None` for a stranger.
+    /// `claim`: who the peer says it is; `None` for an unknown peer.
     pub(super) fn check(&self, claim: Option<Identity>, encryption: &Encryption) -> Result<(), Acceptance> {
         let Some((_, roster)) = &self.0 else { return Ok(()) };
         match encryption {

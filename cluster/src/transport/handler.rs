@@ -21,12 +21,12 @@ pub trait Handler: Send + Sync + 'static {
     /// answer at once, queue, or spawn a task. Answers may be given in any order.
     fn accept(&self, from: Peer, request: Request, reply: Reply);
 
-    /// Takes a stranger's request instead of [`Handler::accept`], with the certificate that it has shown.
-    fn accept_stranger(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
+    /// Takes an unknown peer's request instead of [`Handler::accept`], with the certificate that it has shown.
+    fn accept_unknown_peer(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
         self.accept(Peer::Stranger, request, reply);
     }
 
-    /// Whether a connection to or from this node may be made now. Strangers are served regardless.
+    /// Whether a connection to or from this node may be made now. Unknown peers are served regardless.
     fn may_connect(&self, _node: NodeId) -> bool {
         true
     }
@@ -62,7 +62,7 @@ pub trait Handler: Send + Sync + 'static {
     /// Called when what seems to be a node was turned away for speaking TLS, for not speaking it, or for its certificate.
     fn turned_away(&self) {}
 
-    /// Whether requests of this kind are accepted from strangers, that is without a node's identity. By default none is.
+    /// Whether requests of this kind are accepted from unknown peers, that is without a node's identity. By default none is.
     fn serves_strangers(&self, _kind: u8) -> bool {
         false
     }

@@ -10,12 +10,12 @@
 //! | offset | size | field | meaning |
 //! |---|---|---|---|
 //! | 0 | 1 | version | newest version that the caller speaks |
-//! | 1 | 1 | role | 0 node, 1 stranger |
+//! | 1 | 1 | role | 0 node, 1 unknown peer |
 //! | 2 | 1 | lane | 0 control, 1 bulk |
 //! | 3 | 5 | reserved | 0 |
-//! | 8 | 8 | from | the caller's node id; 0 from a stranger |
-//! | 16 | 8 | to | the node that is meant; 0 from a stranger: any node |
-//! | 24 | 16 | cluster | the caller's cluster id; 0 from a stranger |
+//! | 8 | 8 | from | the caller's node id; 0 from an unknown peer |
+//! | 16 | 8 | to | the node that is meant; 0 from an unknown peer: any node |
+//! | 24 | 16 | cluster | the caller's cluster id; 0 from an unknown peer |
 //!
 //! Welcome, the header of a frame of type 2 (its body is empty):
 //!
@@ -160,7 +160,7 @@ impl Hello {
         Hello::Node { version, identity, to, lane }
     }
 
-    pub(super) fn stranger() -> Hello {
+    pub(super) fn unknown_peer() -> Hello {
         Hello::Stranger { version: VERSION }
     }
 
@@ -185,7 +185,7 @@ impl Hello {
         }
     }
 
-    /// Who the sender says it is; `None` for a stranger.
+    /// Who the sender says it is; `None` for an unknown peer.
     pub(super) fn claim(&self) -> Option<Identity> {
         match self {
             Hello::Node { identity, .. } => Some(*identity),
@@ -436,13 +436,13 @@ mod tests {
         let failure = |reason| Frame::new(FrameType::Failure(reason), GroupId::METADATA, 6, Payload::default());
         vec![
             ("hello", Hello::node(identity, NodeId(3), Lane::Bulk, false).frame()),
-            ("hello-stranger", Hello::stranger().frame()),
+            ("hello-stranger", Hello::unknown_peer().frame()),
             ("welcome", Welcome::new(VERSION, Acceptance::Welcome, identity).frame()),
             ("welcome-other-node", Welcome::new(VERSION, Acceptance::OtherNode, identity).frame()),
             ("request", Frame::new(FrameType::Request(7), GroupId(0x0102), 0x0304_0506_0708_090a, payload())),
             ("response", Frame::new(FrameType::Response, GroupId::METADATA, 5, payload())),
             ("failure-unanswered", failure(FailureReason::Unanswered)),
-            ("failure-not-for-strangers", failure(FailureReason::NotForStrangers)),
+            ("failure-not-for-strangers", failure(FailureReason::NotForUnknownPeers)),
         ]
     }
 

@@ -10,7 +10,7 @@ pub struct Limits {
     pub header_bytes_max: usize,
     /// Bytes of a frame's body; at most [`BODY_BYTES_MAX`].
     pub body_bytes_max: usize,
-    /// Bytes of the header and of the body of a stranger's request: anyone can send one.
+    /// Bytes of the header and of the body of an unknown peer's request: anyone can send one.
     pub stranger_bytes_max: usize,
     /// Calls under way to one peer on one lane; a further one fails with `Overloaded`.
     pub calls_max: usize,
@@ -74,8 +74,8 @@ impl Limits {
         FrameLimits { header_bytes_max: self.header_bytes_max, body_bytes_max: self.body_bytes_max }
     }
 
-    /// What is read from a stranger.
-    pub(super) fn of_strangers(&self) -> FrameLimits {
+    /// What is read from an unknown peer.
+    pub(super) fn of_unknown_peers(&self) -> FrameLimits {
         FrameLimits {
             header_bytes_max: self.stranger_bytes_max.min(self.header_bytes_max),
             body_bytes_max: self.stranger_bytes_max.min(self.body_bytes_max),

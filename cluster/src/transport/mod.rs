@@ -42,7 +42,9 @@ pub use message::{
 };
 pub use reply::Reply;
 pub use stats::TransportStats;
-pub use unknown_peer::{call_stranger, try_certificates};
+// The released name.
+pub use unknown_peer::call_as_unknown_peer as call_stranger;
+pub use unknown_peer::{call_as_unknown_peer, try_certificates};
 
 use cluster_base::NodeId;
 use cluster_base::environment::{Environment, Listener, lock};

@@ -42,9 +42,9 @@ impl Reply {
     }
 
     /// Tells a caller without an identity that only nodes may ask this.
-    pub(super) fn refuse_stranger(mut self) {
+    pub(super) fn reject_unknown_peer(mut self) {
         if let Some(Destination::Connection { outbox, id, request_bytes }) = self.destination.take() {
-            outbox.fail(id, request_bytes, FailureReason::NotForStrangers);
+            outbox.fail(id, request_bytes, FailureReason::NotForUnknownPeers);
         }
     }
 }

@@ -104,7 +104,7 @@ impl Server {
 
     /// Serves a connection from the handshake to its end.
     async fn talk(&self, connection: Connection) {
-        let Connection { stream, address, encryption, place: stranger, .. } = connection;
+        let Connection { stream, address, encryption, place: unknown_peer, .. } = connection;
         let (address, encryption) = (&address, &encryption);
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, &self.shared.limits, &self.shared.buffers);
@@ -124,13 +124,13 @@ impl Server {
         let peer = hello.peer();
         let end = match (hello, node) {
             (Hello::Node { identity, lane, .. }, Some(permit)) => {
-                drop(stranger);
+                drop(unknown_peer);
                 let end = self.serve_node(identity, encryption, lane, link, reader, writer).await;
                 drop(permit);
                 end
             }
             _ => {
-                let limits = self.shared.limits.of_strangers();
+                let limits = self.shared.limits.of_unknown_peers();
                 let idle = self.shared.limits.handshake_timeout;
                 let heard = self.shared.heard.nobody();
                 self.exchange(Channel { claim: None, encryption, heard, limits, idle }, reader, writer).await
@@ -309,9 +309,9 @@ impl Server {
         let request = Request { kind, group, header, body: received.body() };
         match (channel.claim, channel.encryption) {
             (Some(identity), _) => handler.accept(Peer::Node(identity.node), request, reply),
-            (None, _) if !handler.serves_strangers(kind) => reply.refuse_stranger(),
-            (None, Encryption::Tls(certificate)) => handler.accept_stranger(certificate.as_ref(), request, reply),
-            (None, Encryption::Plain) => handler.accept_stranger(None, request, reply),
+            (None, _) if !handler.serves_strangers(kind) => reply.reject_unknown_peer(),
+            (None, Encryption::Tls(certificate)) => handler.accept_unknown_peer(certificate.as_ref(), request, reply),
+            (None, Encryption::Plain) => handler.accept_unknown_peer(None, request, reply),
         }
         Ok(())
     }
@@ -380,7 +380,7 @@ impl Server {
 
 /// Who is at the other end of a connection, and its limits.
 struct Channel<'a> {
-    /// `None` for a stranger.
+    /// `None` for an unknown peer.
     claim: Option<Identity>,
     encryption: &'a Encryption,
     heard: Heard,

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 /// Asks the node that listens at `address`, on a new connection. Returns its identity and its answer.
 ///
 /// The other node accepts at most [`Limits::stranger_bytes_max`] for header and body. Errors as of [`super::Transport::send`].
-pub async fn call_stranger(
+pub async fn call_as_unknown_peer(
     environment: &Environment,
     gate: &Gate,
     address: &str,
@@ -46,7 +46,7 @@ pub async fn try_certificates(
 ) -> Result<(Identity, Certificate), String> {
     let (limits, buffers, counters) = (&Limits::default(), &Buffers::new(0), &Counters::default());
     let dialler = Dialler { environment, gate, limits, buffers, counters };
-    match dialler.dial_once(address, &Hello::stranger(), gate.tls()).await.map_err(|error| with_sources(&error))? {
+    match dialler.dial_once(address, &Hello::unknown_peer(), gate.tls()).await.map_err(|error| with_sources(&error))? {
         Dialled { welcome, encryption: Encryption::Tls(Some(certificate)), .. } => Ok((welcome.identity, certificate)),
         _ => Err("this node has no certificate".to_owned()),
     }
@@ -54,7 +54,7 @@ pub async fn try_certificates(
 
 async fn ask(dialler: Dialler<'_>, address: &str, request: Request) -> Result<(Identity, Response), CallError> {
     let (peer, limits): (Arc<str>, _) = (address.into(), dialler.limits);
-    let Dialled { mut reader, mut writer, welcome, .. } = match dialler.dial(address, &Hello::stranger()).await {
+    let Dialled { mut reader, mut writer, welcome, .. } = match dialler.dial(address, &Hello::unknown_peer()).await {
         Ok(dialled) => dialled,
         Err(DialError::Refused(reason)) => return Err(CallError::Refused { peer, reason: reason.into() }),
         Err(DialError::Connect(error)) => return Err(unreachable(peer, &error)),

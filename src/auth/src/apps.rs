@@ -2,7 +2,7 @@
 //!
 //! A node remembers the apps that it has let in, and takes every other one for new. So its count of these is too high, and it asks the
 //! partitions' leaders only when that would matter. What was there before its start, or has come through other nodes, it learns from a
-//! census. The limit of the cluster is therefore approximate: each node can exceed it by what it lets in between two censuses.
+//! recount. The limit of the cluster is therefore approximate: each node can exceed it by what it lets in between two recounts.
 
 use super::account::{Denied, RequestQuota};
 use async_trait::async_trait;
@@ -17,20 +17,20 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// So many unknown apps of a request are asked for one by one; for more a census is cheaper.
+/// So many unknown apps of a request are asked for one by one; for more a recount is cheaper.
 const ASKED_MAX: usize = 16;
 
-/// How long a request waits for a census without which it would be refused, and for one that is merely due.
+/// How long a request waits for a recount without which it would be refused, and for one that is merely due.
 const NEEDED_WAIT: Duration = Duration::from_secs(5);
 const DUE_WAIT: Duration = Duration::from_secs(1);
 
-/// For so long an app that was let in counts although no census finds it: its events may still be on their way.
+/// For so long an app that was let in counts although no recount finds it: its events may still be on their way.
 const UNDER_WAY_FOR: Duration = Duration::from_secs(15);
 
-/// The least pause after a census. It is ten times as long as the census took, if that is longer.
+/// The least pause after a recount. It is ten times as long as the recount took, if that is longer.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// A census is due when a node has let in this share of the limit since the last. With the default limit, most nodes never take one.
+/// A recount is due when a node has let in this share of the limit since the last. With the default limit, most nodes never take one.
 const UNCHECKED_SHARE: usize = 16;
 
 /// The apps of the cluster, with all whose events are acked. `src/node` implements it. Errors say why there is no answer now.
@@ -54,22 +54,22 @@ struct Shared {
     seed: u64,
     known: Mutex<Known>,
     wanted: Notify,
-    census: watch::Sender<AppCount>,
+    recount: watch::Sender<Recount>,
 }
 
 #[derive(Default)]
 struct Known {
     hashes: HashTable<u64>,
-    /// Apps of the last census.
+    /// Apps of the last recount.
     counted: usize,
     /// Apps that were let in since.
     unchecked: usize,
-    /// When each request was let in, and its new apps. Kept until a census cannot have missed them.
+    /// When each request was let in, and its new apps. Kept until a recount cannot have missed them.
     recent: Vec<(Instant, Vec<u64>)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum AppCount {
+enum Recount {
     /// One can be asked for, or is being taken.
     Possible,
     /// The last one is recent enough.
@@ -78,12 +78,12 @@ enum AppCount {
 }
 
 impl KnownApps {
-    /// Starts the task that takes a census whenever one is due.
+    /// Starts the task that takes a recount whenever one is due.
     pub fn start(environment: &Environment, list: Arc<dyn AppList>, apps_max: usize) -> KnownApps {
         let known = Mutex::default();
-        let (seed, census) = (environment.entropy.next_u64(), watch::Sender::new(AppCount::Possible));
-        let shared = Arc::new(Shared { list, apps_max, seed, known, wanted: Notify::new(), census });
-        environment.tasks.spawn("census", shared.clone().take_censuses());
+        let (seed, recount) = (environment.entropy.next_u64(), watch::Sender::new(Recount::Possible));
+        let shared = Arc::new(Shared { list, apps_max, seed, known, wanted: Notify::new(), recount });
+        environment.tasks.spawn("app recount", shared.clone().keep_counting_apps());
         KnownApps(shared)
     }
 
@@ -99,7 +99,7 @@ impl KnownApps {
         let is_full = |more: usize| lock(&shared.known).count() + more > shared.apps_max;
         let is_needed = is_full(apps.len()) || (allowance.counts_new_apps() && apps.len() > ASKED_MAX);
         if is_needed || lock(&shared.known).unchecked + apps.len() > shared.apps_max / UNCHECKED_SHARE {
-            match shared.census(if is_needed { NEEDED_WAIT } else { DUE_WAIT }).await {
+            match shared.recount(if is_needed { NEEDED_WAIT } else { DUE_WAIT }).await {
                 Err(reason) if is_needed => return Err(Denied::Unknown(reason)),
                 _ => apps = self.unknown(apps.into_iter()),
             }
@@ -137,38 +137,38 @@ impl Shared {
         xxh3_64_with_seed(app.as_bytes(), self.seed)
     }
 
-    /// Returns when a census is recent.
-    async fn census(&self, wait: Duration) -> Result<(), String> {
-        let mut census = self.census.subscribe();
-        if *census.borrow() == AppCount::Possible {
+    /// Returns when a recount is recent.
+    async fn recount(&self, wait: Duration) -> Result<(), String> {
+        let mut recount = self.recount.subscribe();
+        if *recount.borrow() == Recount::Possible {
             self.wanted.notify_one();
         }
-        match timeout(wait, census.wait_for(|census| *census != AppCount::Possible)).await {
-            Ok(Ok(census)) => match &*census {
-                AppCount::Failed(reason) => Err(reason.clone()),
+        match timeout(wait, recount.wait_for(|recount| *recount != Recount::Possible)).await {
+            Ok(Ok(recount)) => match &*recount {
+                Recount::Failed(reason) => Err(reason.clone()),
                 _ => Ok(()),
             },
             _ => Err("the cluster's apps are being counted".to_owned()),
         }
     }
 
-    async fn take_censuses(self: Arc<Self>) {
+    async fn keep_counting_apps(self: Arc<Self>) {
         loop {
             self.wanted.notified().await;
             let begun = Instant::now();
-            let (census, pause) = match self.take_census().await {
-                Ok(()) => (AppCount::Taken, 10 * begun.elapsed()),
-                Err(reason) => (AppCount::Failed(reason), begun.elapsed()),
+            let (recount, pause) = match self.count_apps().await {
+                Ok(()) => (Recount::Taken, 10 * begun.elapsed()),
+                Err(reason) => (Recount::Failed(reason), begun.elapsed()),
             };
-            self.census.send_replace(census);
+            self.recount.send_replace(recount);
             // Those who have asked meanwhile have their answer.
             self.wanted.notified().now_or_never();
             sleep(pause.max(PAUSE_MIN)).await;
-            self.census.send_replace(AppCount::Possible);
+            self.recount.send_replace(Recount::Possible);
         }
     }
 
-    async fn take_census(&self) -> Result<(), String> {
+    async fn count_apps(&self) -> Result<(), String> {
         let (begun, mut hashes, mut last) = (Instant::now(), HashTable::new(), None);
         loop {
             let mut page = self.list.page(last.as_ref()).await?;
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_pays_for_new_apps_only_and_usual_traffic_causes_no_census() {
+    async fn a_key_pays_for_new_apps_only_and_usual_traffic_causes_no_recount() {
         let (stored, anybody) = (Arc::default(), RequestQuota::default());
         send(&node(&stored, 1_000_000), &stored, 0..500, &anybody).await.unwrap();
         let restarted = node(&stored, 1_000_000);

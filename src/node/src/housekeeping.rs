@@ -1,5 +1,5 @@
-//! Keeps the log small: purges what is durable in the store, and asks for checkpoints and write-outs if the log is too
-//! large. If the disk has no space for write-outs, the log must not take more entries either, as it could not be purged.
+//! Keeps the log small: purges what is durable in the store, and asks for checkpoints and flushes if the log is too
+//! large. If the disk has no space for flushes, the log must not take more entries either, as it could not be purged.
 
 use cluster::environment::Environment;
 use cluster::{Cluster, Offset, PartitionId};
@@ -43,7 +43,7 @@ fn purge(cluster: &Cluster, store: &Store, seen: &DurableOffsets) -> DurableOffs
     durable
 }
 
-/// Asks for what allows to purge the entries that keep the log too large: a write-out if they are in rollups already,
+/// Asks for what allows to purge the entries that keep the log too large: a flush if they are in rollups already,
 /// otherwise a checkpoint, which the leader writes.
 fn make_room(cluster: &Cluster, store: &Store, aggregation: &Aggregation) {
     for (partition, upto) in cluster.blocked_purges() {
@@ -52,7 +52,7 @@ fn make_room(cluster: &Cluster, store: &Store, aggregation: &Aggregation) {
         if figures.consumed < Some(upto) {
             aggregation.request_checkpoint(partition);
         } else if figures.durable < Some(upto) {
-            store.request_write_out();
+            store.request_flush();
         }
     }
 }

@@ -62,7 +62,7 @@ pub async fn serve(store: &Store, partition: PartitionId, request: &[u8]) -> Byt
         let state = store.find(partition)?;
         state.watch_consumed().wait_for(|consumed| consumed.through >= Some(offset)).await.ok()?;
         if is_durable && state.figures().durable < Some(offset) {
-            store.request_write_out();
+            store.request_flush();
             state.watch_durable().wait_for(|durable| durable.is_some_and(|at| at.offset >= offset)).await.ok()?;
         }
         Some(state.outcome(offset).unwrap_or_default())

@@ -34,21 +34,21 @@ const ROW_BYTES_MAX: usize = 96 << 20;
 /// Partitions divide [`Policy::rows_max`] among them. With more than this many, each still gets this share.
 const SHARES_MAX: usize = 3;
 
-/// A batch is made in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a write-out of
+/// A batch is made in parts of this size. Each changed hour that has no changed neighbour replaces a whole block, so a flush of
 /// unsorted history can be as large as the store. Tests have small stores.
 const PART_BYTES: usize = if cfg!(test) { 256 } else { 4 << 20 };
 
-/// How long a write-out waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
+/// How long a flush waits for a partition whose rows somebody else is changing: longer than a step of joining or removing.
 const LOCK_WAIT: Duration = Duration::from_millis(500);
 
-/// When a partition is written out.
+/// When a partition is flushed.
 #[derive(Debug, Clone)]
 pub struct Policy {
     /// This long after `consumed` moved. Rows of running hours change at each checkpoint, every two seconds or so. Writing them
     /// once a minute costs a thirtieth of writing them each time.
     pub interval: Duration,
     /// As soon as the partition's share of this many rows has changed. With fewer, a running hour of 100,000 apps would be
-    /// written at each checkpoint. With more, a write-out would take long: a third of them takes sled almost two seconds. As many
+    /// written at each checkpoint. With more, a flush would take long: a third of them takes sled almost two seconds. As many
     /// written rows stay in memory.
     pub rows_max: usize,
     /// As soon as its changed rows take its share of this many bytes. As many again may be on their way to the disk.
@@ -68,10 +68,10 @@ impl Default for Policy {
     }
 }
 
-/// What a partition has not written out yet.
+/// What a partition has not flushed yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// When `consumed` first moved after the last write-out; `None` if it has not.
+    /// When `consumed` first moved after the last flush; `None` if it has not.
     pub since: Option<Instant>,
     /// Rows that have changed.
     pub dirty_rows: usize,
@@ -87,13 +87,13 @@ impl Policy {
         Policy { rows_max: row_bytes_max / (ROW_BYTES_MAX / ROWS_MAX), row_bytes_max, ..Policy::default() }
     }
 
-    /// How much of one partition may change before it is written out, if the node has this many.
+    /// How much of one partition may change before it is flushed, if the node has this many.
     pub(crate) fn share(&self, partitions: usize) -> Amount {
         let rows = (self.rows_max / partitions.clamp(1, SHARES_MAX)).max(1);
         Amount { rows, bytes: self.row_bytes_max / partitions.max(1) }
     }
 
-    /// Whether a write-out of a partition is due, if the node has this many.
+    /// Whether a flush of a partition is due, if the node has this many.
     pub fn is_due(&self, backlog: &Backlog, partitions: usize, now: Instant) -> bool {
         let Some(since) = backlog.since else { return false };
         now.saturating_duration_since(since) >= self.interval
@@ -102,7 +102,7 @@ impl Policy {
     }
 }
 
-/// The write-out of one partition. If it is dropped before it is durable, all it has captured counts as changed again.
+/// The flush of one partition. If it is dropped before it is durable, all it has captured counts as changed again.
 struct Flush {
     shared: Arc<Shared>,
     captured: Option<Captured>,
@@ -178,8 +178,8 @@ pub(crate) async fn try_lock_rows(states: Vec<PartitionState>) -> Vec<Exclusive>
     exclusive
 }
 
-/// Writes out the partitions that have changed; durable on return. Returns the number of rows.
-pub(crate) async fn write_out(states: Vec<Exclusive>) -> Result<usize, Error> {
+/// Flushes the partitions that have changed; durable on return. Returns the number of rows.
+pub(crate) async fn flush(states: Vec<Exclusive>) -> Result<usize, Error> {
     let Some((first, _)) = states.first() else { return Ok(0) };
     let (tasks, rows) = (first.shared.environment.tasks.clone(), Arc::clone(&first.shared.rows));
     // Not with the low priority of background work: its thread could be interrupted while it holds the locks.
@@ -218,7 +218,7 @@ fn capture((state, exclusive): Exclusive) -> Option<Flush> {
 }
 
 impl PartitionState {
-    /// What has not been written out yet.
+    /// What has not been flushed yet.
     pub fn backlog(&self) -> Backlog {
         let inner = self.shared.lock();
         Backlog {
@@ -229,9 +229,15 @@ impl PartitionState {
         }
     }
 
-    /// Writes out this partition alone; see [`super::Store::write_out`].
+    /// Flushes this partition alone; see [`super::Store::flush`].
+    pub async fn flush(&self) -> Result<(), Error> {
+        flush(lock_rows(vec![self.clone()]).await).await.map(|_| ())
+    }
+
+    /// The released name of [`PartitionState::flush`].
+    #[doc(hidden)]
     pub async fn write_out(&self) -> Result<(), Error> {
-        write_out(lock_rows(vec![self.clone()]).await).await.map(|_| ())
+        self.flush().await
     }
 }
 
@@ -427,7 +433,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_write_out_is_due_by_age_rows_or_log() {
+    async fn a_flush_is_due_by_age_rows_or_log() {
         let policy =
             Policy { interval: Duration::from_secs(60), rows_max: 10, row_bytes_max: 9900, log_bytes_max: 1000 };
         let now = Instant::now();

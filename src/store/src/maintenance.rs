@@ -87,7 +87,7 @@ impl PartitionState {
         }
     }
 
-    /// Joins all neighbouring blocks that are not full, a few at a time so that write-outs need not wait long.
+    /// Joins all neighbouring blocks that are not full, a few at a time so that flushes need not wait long.
     pub(crate) async fn join_blocks(&self) -> Result<(), Error> {
         let (mut place, mut reported) = (None, Instant::now());
         loop {

@@ -5,7 +5,7 @@ use super::rows::{RowStore, flush_since};
 use super::state::{Condition, PartitionState, Share};
 use crate::dedup::Limits;
 use crate::delete::remains;
-use crate::flush::{Exclusive, Policy, lock_rows, try_lock_rows, write_out};
+use crate::flush::{Exclusive, Policy, flush, lock_rows, try_lock_rows};
 use crate::rows::damage::Damage;
 use crate::rows::guarded::GuardedRows;
 use crate::rows::journal::JournalRows;
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 /// The store's directory, in the node's data directory.
 pub const DIRECTORY: &str = "rollups";
 
-/// How often to check whether a write-out is due.
+/// How often to check whether a flush is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a store that was moved aside is kept.
@@ -62,7 +62,7 @@ struct StoreShared {
     policy: Policy,
     metrics: StoreMetrics,
     partitions: Mutex<BTreeMap<PartitionId, PartitionState>>,
-    /// Makes the task that writes out write all partitions.
+    /// Makes the task that flushes write all partitions.
     requested: Notify,
     /// Makes it look for partitions that are due.
     used_up: Arc<Notify>,
@@ -104,11 +104,11 @@ impl Store {
         };
         let store = Store { shared: Arc::new(shared) };
         let writer = store.clone();
-        environment.tasks.spawn("rollup write-out", async move { writer.run_write_outs().await });
+        environment.tasks.spawn("rollup write-out", async move { writer.run_flushes().await });
         Ok(store)
     }
 
-    /// Opens a partition as of its last durable write-out. If it is open already, that state is closed first, without writing it
+    /// Opens a partition as of its last durable flush. If it is open already, that state is closed first, without writing it
     /// out.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
         let exclusive = self.close_partition(id).await;
@@ -155,7 +155,7 @@ impl Store {
         }
     }
 
-    /// Closes a partition, so that its state can no longer change rows. Waits for a write-out under way. While the returned guard
+    /// Closes a partition, so that its state can no longer change rows. Waits for a flush under way. While the returned guard
     /// lives, none can begin. `None` if the partition was not open.
     async fn close_partition(&self, id: PartitionId) -> Option<OwnedMutexGuard<()>> {
         let state = self.lock().remove(&id)?;
@@ -194,14 +194,26 @@ impl Store {
         })
     }
 
-    /// Writes out all partitions that have changed; durable on return. Returns the number of rows.
-    pub async fn write_out(&self) -> Result<usize, Error> {
-        self.write_out_of(lock_rows(self.partitions()).await).await
+    /// Flushes all partitions that have changed; durable on return. Returns the number of rows.
+    pub async fn flush(&self) -> Result<usize, Error> {
+        self.flush_partitions(lock_rows(self.partitions()).await).await
     }
 
-    /// Asks for a write-out soon, so that the log can be purged. Cheap, may be called often.
-    pub fn request_write_out(&self) {
+    /// Asks for a flush soon, so that the log can be purged. Cheap, may be called often.
+    pub fn request_flush(&self) {
         self.shared.requested.notify_one();
+    }
+
+    /// The released name of [`Store::flush`].
+    #[doc(hidden)]
+    pub async fn write_out(&self) -> Result<usize, Error> {
+        self.flush().await
+    }
+
+    /// The released name of [`Store::request_flush`].
+    #[doc(hidden)]
+    pub fn request_write_out(&self) {
+        self.request_flush();
     }
 
     /// Removes erased rollups from the rows of all partitions, as far as that is possible now.
@@ -252,14 +264,14 @@ impl Store {
         })
     }
 
-    /// Whether the last write-out found the disk full.
+    /// Whether the last flush found the disk full.
     pub fn is_disk_full(&self) -> bool {
         self.shared.is_disk_full.load(Ordering::Relaxed)
     }
 
-    /// Writes out all partitions and closes the files.
+    /// Flushes all partitions and closes the files.
     pub async fn close(&self) -> Result<(), Error> {
-        let written = self.write_out().await;
+        let written = self.flush().await;
         self.shared.is_closing.store(true, Ordering::Relaxed);
         for state in self.partitions() {
             self.close_partition(state.id()).await;
@@ -270,9 +282,9 @@ impl Store {
         Ok(closed?)
     }
 
-    async fn write_out_of(&self, states: Vec<Exclusive>) -> Result<usize, Error> {
+    async fn flush_partitions(&self, states: Vec<Exclusive>) -> Result<usize, Error> {
         let begin = Instant::now();
-        let rows = write_out(states).await?;
+        let rows = flush(states).await?;
         if rows > 0 {
             self.shared.metrics.rows_written.inc_by(rows as u64);
             self.shared.metrics.write_out_seconds.observe(begin.elapsed().as_secs_f64());
@@ -280,9 +292,9 @@ impl Store {
         Ok(rows)
     }
 
-    /// Writes out what is due, until the node stops. On a full disk it tries again later: memory and the log still have what
+    /// Flushes what is due, until the node stops. On a full disk it tries again later: memory and the log still have what
     /// could not be written.
-    async fn run_write_outs(&self) {
+    async fn run_flushes(&self) {
         loop {
             let is_requested = tokio::select! {
                 biased;
@@ -298,7 +310,7 @@ impl Store {
             let is_wanted = is_requested || self.is_disk_full();
             let is_due = |state: &PartitionState| is_wanted || policy.is_due(&state.backlog(), partitions, now);
             let due = states.into_iter().filter(is_due).collect();
-            match self.write_out_of(try_lock_rows(due).await).await {
+            match self.flush_partitions(try_lock_rows(due).await).await {
                 Ok(0) if dirty > 0 => {}
                 Ok(_) => self.shared.is_disk_full.store(false, Ordering::Relaxed),
                 Err(Error::Rows(error)) if is_exhausted(&error) => {

@@ -87,7 +87,7 @@ async fn stranger_learns_the_cluster_and_is_answered_what_strangers_may_ask() {
     let network = Arc::new(MemoryNetwork::default());
     let mut two = node(&network, 2).await;
     let environment = environment(network.clone());
-    let call = call_stranger(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(1000));
+    let call = call_as_unknown_peer(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(1000));
     let answer = async {
         let arrived = two.next().await;
         assert_eq!((arrived.from, arrived.request), (Peer::Stranger, request(ALLOWED, "join")));
@@ -96,10 +96,11 @@ async fn stranger_learns_the_cluster_and_is_answered_what_strangers_may_ask() {
     let (outcome, ()) = tokio::join!(call, answer);
     assert_eq!(outcome, Ok((identity(2), response("you are node 9"))));
 
-    let refused = call_stranger(&environment, &gate, "2", request(1, "vote"), after_ms(1000)).await.unwrap_err();
+    let refused = call_as_unknown_peer(&environment, &gate, "2", request(1, "vote"), after_ms(1000)).await.unwrap_err();
     assert_eq!(refused.to_string(), "2 refused: only nodes of its cluster may ask this");
     assert!(two.arrived.try_recv().is_err(), "the handler never sees it");
-    let nobody = call_stranger(&environment, &gate, "7", request(ALLOWED, "join"), after_ms(1000)).await.unwrap_err();
+    let nobody =
+        call_as_unknown_peer(&environment, &gate, "7", request(ALLOWED, "join"), after_ms(1000)).await.unwrap_err();
     assert!(matches!(nobody, CallError::Unreachable { .. }), "{nobody}");
 }
 
@@ -110,7 +111,7 @@ async fn stranger_without_an_answer_gives_up_at_the_deadline() {
     let _two = node(&network, 2).await;
     let start = Instant::now();
     let environment = environment(network.clone());
-    let outcome = call_stranger(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(700)).await;
+    let outcome = call_as_unknown_peer(&environment, &gate, "2", request(ALLOWED, "join"), after_ms(700)).await;
     assert_eq!((outcome, start.elapsed().as_millis()), (Err(CallError::Deadline), 700));
 }
 
@@ -121,7 +122,7 @@ async fn stranger_is_cut_off_above_its_limits() {
     let limits = Limits { stranger_bytes_max: 100, ..Limits::default() };
     let mut two = node_with(&network, identity(2), limits).await;
     let mut hand = Hand::new(network.raw("2").unwrap());
-    assert_eq!(hand.greet(&Hello::stranger()).await, Welcome::new(1, Acceptance::Welcome, identity(2)));
+    assert_eq!(hand.greet(&Hello::unknown_peer()).await, Welcome::new(1, Acceptance::Welcome, identity(2)));
     hand.request(1, Request { kind: ALLOWED, ..sized(100) }).await;
     assert_eq!(two.next().await.request.body[0].len(), 100);
     hand.read().await.expect("the first request was dropped by the test, which is an answer");
@@ -131,7 +132,7 @@ async fn stranger_is_cut_off_above_its_limits() {
     assert!(two.arrived.try_recv().is_err());
 
     let environment = environment(network.clone());
-    let outcome = call_stranger(&environment, &gate, "2", sized(1024 * 1024), after_ms(1000)).await;
+    let outcome = call_as_unknown_peer(&environment, &gate, "2", sized(1024 * 1024), after_ms(1000)).await;
     assert!(matches!(outcome, Err(CallError::TooLarge { .. })), "{outcome:?}");
 }
 
@@ -184,11 +185,11 @@ async fn nodes_do_not_take_the_place_of_strangers() {
     let network = Arc::new(MemoryNetwork::default());
     let two = node_with(&network, identity(2), Limits { strangers_max: 1, ..Limits::default() }).await;
     let _nodes = [Hand::connect(&network, 1, 2).await, Hand::connect(&network, 3, 2).await];
-    let mut stranger = Hand::new(network.raw("2").unwrap());
-    assert_eq!(stranger.greet(&Hello::stranger()).await.verdict, Acceptance::Welcome);
+    let mut unknown_peer = Hand::new(network.raw("2").unwrap());
+    assert_eq!(unknown_peer.greet(&Hello::unknown_peer()).await.verdict, Acceptance::Welcome);
     assert_eq!(two.transport.stats().connections_accepted, 3);
     let start = Instant::now();
-    stranger.closed().await;
+    unknown_peer.closed().await;
     assert_eq!(start.elapsed(), Limits::default().handshake_timeout, "a stranger that asks nothing has to go");
 }
 

@@ -77,7 +77,9 @@ async fn no_kind_of_request_passes_without_the_certificate_of_its_sender() {
     for (caller, _) in &callers[..2] {
         for kind in [ALLOWED, message::JOIN] {
             let asked = request(kind, "let me");
-            call_stranger(&caller.environment, caller.transport.gate(), "1", asked, after_ms(1000)).await.unwrap_err();
+            call_as_unknown_peer(&caller.environment, caller.transport.gate(), "1", asked, after_ms(1000))
+                .await
+                .unwrap_err();
         }
     }
     assert!(guarded.arrived.try_recv().is_err(), "the handler has seen nothing");

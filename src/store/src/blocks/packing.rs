@@ -22,7 +22,7 @@ const STEP_BLOCKS: usize = 2048;
 pub struct Packing<'a> {
     /// The blocks as they are.
     pub blocks: Blocks<'a>,
-    /// The running hour. It changes at every write-out, so it has a block of its own.
+    /// The running hour. It changes at every flush, so it has a block of its own.
     pub running: Option<Hour>,
     /// Gets the changes.
     pub batch: &'a mut RowBatch,

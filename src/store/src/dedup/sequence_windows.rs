@@ -75,7 +75,7 @@ pub struct SequenceWindows<T> {
     /// How many sequences are remembered in all.
     remembered: u64,
     digest: u64,
-    /// Rows that changed since the last [`SequenceWindows::take_dirty`]; `None` in a copy that is not written out.
+    /// Rows that changed since the last [`SequenceWindows::take_dirty`]; `None` in a copy that is not flushed.
     dirty: Option<BTreeSet<Piece>>,
 }
 

@@ -1,10 +1,10 @@
 //! Reads of stored rollups. A row in memory replaces the one in the store, and all rows of an answer are as of one `consumed`.
 //!
 //! Memory is read under the lock of `recent`, the store without it. Rows of the store can be newer than what was read from memory
-//! only if a write-out, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
+//! only if a flush, an erasure or a snapshot came in between. The read then starts again, and after a few attempts
 //! reads the store under the lock too.
 //!
-//! Reads block: for microseconds if one row is read from the store, and for as long as a write-out applies a batch if one does,
+//! Reads block: for microseconds if one row is read from the store, and for as long as a flush applies a batch if one does,
 //! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
 
 pub mod scan;
@@ -61,7 +61,7 @@ impl Reader {
         let stored = row.as_ref().map(|row| Arc::clone(row.stored()));
         if let Some(row) = row.filter(|_| !is_in_memory) {
             let mut recent = self.shared.lock_recent();
-            // Only if no write-out may have changed the row in the store since.
+            // Only if no flush may have changed the row in the store since.
             if self.shared.lock().epoch == epoch {
                 recent.keep_read(app, hour, row);
             }
@@ -178,7 +178,7 @@ impl Reader {
         Ok(entries)
     }
 
-    /// Whether a read may block for milliseconds, because a checkpoint is being merged or a write-out is being captured.
+    /// Whether a read may block for milliseconds, because a checkpoint is being merged or a flush is being captured.
     pub fn may_wait(&self) -> bool {
         self.shared.may_wait()
     }
@@ -210,7 +210,7 @@ impl Reader {
                 return Ok((at, epoch, self.checked(generation, read)?));
             }
         }
-        // Each attempt met a write-out. With the lock held none can be captured.
+        // Each attempt met a flush. With the lock held none can be captured.
         let _long_hold = self.shared.begin_long_hold();
         let recent = self.shared.lock_recent();
         let (at, generation, epoch) = {

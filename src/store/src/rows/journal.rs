@@ -29,7 +29,7 @@ const NAME_NEW: &str = "rows.journal.new";
 
 /// Length and checksum before each body.
 const RECORD_HEADER_BYTES: u64 = 8;
-/// The most bytes of a record, far more than a write-out has (100,000 rows of 2 KB). A greater length means damage.
+/// The most bytes of a record, far more than a flush has (100,000 rows of 2 KB). A greater length means damage.
 const RECORD_BYTES_MAX: u64 = 1 << 30;
 /// About how many bytes a record of a rewritten file has.
 const REWRITE_RECORD_BYTES: usize = 256 * 1024;

@@ -215,7 +215,7 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Removes rows of other generations, a few at a time so that write-outs need not wait long. The rows of a damaged generation
+    /// Removes rows of other generations, a few at a time so that flushes need not wait long. The rows of a damaged generation
     /// are kept until something of the new one is durable: until then they may be the only copy.
     pub(crate) async fn remove_old_generations(self) {
         self.shared.remove_old().await;

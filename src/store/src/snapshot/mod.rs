@@ -12,7 +12,7 @@
 //! entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
 //! own here: how a replica keeps them in blocks is its own matter.
 //!
-//! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a write-out
+//! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
 //! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
 
 pub mod install;
@@ -99,7 +99,7 @@ impl PartitionState {
             }
             Condition::Closed => return Err(Error::Closed),
         }
-        // From now on write-outs keep old values here.
+        // From now on flushes keep old values here.
         let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.apps)));
         inner.snapshots.retain(|overlay| overlay.strong_count() > 0);
         inner.snapshots.push(Arc::downgrade(&overlay));
@@ -184,7 +184,7 @@ impl Capture {
         Ok(Some(page))
     }
 
-    /// Bytes of the old values that write-outs had to keep for it.
+    /// Bytes of the old values that flushes had to keep for it.
     pub fn kept_bytes(&self) -> usize {
         self.lock_overlay().kept_bytes()
     }

@@ -1,4 +1,4 @@
-//! The rollups that a snapshot needs as they were when it was captured, although write-outs change them in the row store. Pure.
+//! The rollups that a snapshot needs as they were when it was captured, although flushes change them in the row store. Pure.
 
 use crate::blocks::AppHour;
 use crate::state::recent::AppRows;
@@ -62,7 +62,7 @@ impl Overlay {
 
     /// The next rollups as of the capture, made of the store's next ones (`page`, empty at the end) and those kept here.
     ///
-    /// The page must be read before this call. A write-out keeps the old values here before it changes the store, so the values
+    /// The page must be read before this call. A flush keeps the old values here before it changes the store, so the values
     /// of all changes that the page may show are here by now.
     pub fn take_page(&mut self, mut page: Vec<(AppHour, StoredRollup)>) -> Vec<(AppHour, StoredRollup)> {
         self.taken = page.last().map(|(place, _)| place.clone());

@@ -223,7 +223,7 @@ impl Shared {
             inner.consume(checkpoint)
         });
         if let Err(what) = consumed {
-            // Before the locks are released: a snapshot or a write-out must not capture the half-changed state.
+            // Before the locks are released: a snapshot or a flush must not capture the half-changed state.
             inner.condition = Condition::Broken;
             return Err(self.broken(what));
         }
@@ -279,7 +279,7 @@ impl DeferredWork for Merging {
         self.checkpoint.remaining()
     }
 
-    /// Waits for the write-out of earlier checkpoints, unless that fails: the log takes nothing more then, and a leader that
+    /// Waits for the flush of earlier checkpoints, unless that fails: the log takes nothing more then, and a leader that
     /// waited here could not begin to answer.
     fn is_ready(&self) -> bool {
         let inner = self.shared.lock();

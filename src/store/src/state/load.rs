@@ -29,7 +29,7 @@ pub struct Loaded {
     pub identities: Identities,
     /// What hides erased rollups.
     pub tombstones: Tombstones,
-    /// The state's row has an older layout, so the state has to be written out again.
+    /// The state's row has an older layout, so the state has to be flushed again.
     pub is_outdated: bool,
 }
 

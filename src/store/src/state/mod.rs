@@ -11,8 +11,8 @@
 //! - `summary`, `identities_at_consumed`, and the rollups (the rows of `generation`, replaced by those in `recent`) are all as of
 //!   `consumed`.
 //! - `identities_at_applied` is `identities_at_consumed` after the entries of the tail, which has all from `consumed` to `applied`.
-//! - A write-out is one batch, as of one `consumed`.
-//! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a time. Write-outs, snapshots
+//! - A flush is one batch, as of one `consumed`.
+//! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a time. Flushs, snapshots
 //!   and reads run at the same time.
 //! - `consumed` and `generation` change only under both locks. So neither changes while the lock of `recent` is held.
 //!
@@ -72,14 +72,14 @@ pub(crate) struct Shared {
     pub inner: Mutex<Inner>,
     /// How many [`LongHold`]s there are.
     long_holds: AtomicUsize,
-    /// Locked by write-outs, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
+    /// Locked by flushes, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
     /// changes the rows at a time.
     pub writing: Arc<tokio::sync::Mutex<()>>,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
 }
 
-/// Whether the state in memory may be read, written out or sent.
+/// Whether the state in memory may be read, flushed or sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Condition {
     /// The state is complete and may be used.
@@ -103,7 +103,7 @@ impl Drop for LongHold<'_> {
 #[derive(Clone)]
 pub(crate) struct Share {
     pub amount: Amount,
-    /// Wakes the task that writes out.
+    /// Wakes the task that flushes.
     pub used_up: Arc<Notify>,
 }
 
@@ -127,9 +127,9 @@ pub(crate) struct Inner {
     pub share: Option<Share>,
     /// The last batch for this partition failed. It may be in the row store in part, or be there and still get lost.
     pub has_failed_write: bool,
-    /// The position of the last write-out or installation.
+    /// The position of the last flush or installation.
     pub durable: Durable,
-    /// Incremented by every erasure, installation and capture for a write-out. Compared before and after reading the store: if it
+    /// Incremented by every erasure, installation and capture for a flush. Compared before and after reading the store: if it
     /// has changed, the rows may be newer than what was read from memory, and both are read again.
     pub epoch: u64,
     /// The overlays of snapshots that are being sent.
@@ -139,7 +139,7 @@ pub(crate) struct Inner {
     pub is_changing: bool,
     /// The age of local answers.
     pub freshness: Freshness,
-    /// When `consumed` first moved after the last write-out; `None` if it has not.
+    /// When `consumed` first moved after the last flush; `None` if it has not.
     pub behind_since: Option<Instant>,
     /// Bytes of all entries that were applied here, those that are consumed, and those that are durable. Only their differences
     /// matter.
@@ -177,9 +177,9 @@ pub struct Gauges {
     pub lag_events: u64,
     /// How long the oldest of them has been waiting.
     pub lag: Duration,
-    /// Rows that changed since the last write-out.
+    /// Rows that changed since the last flush.
     pub dirty_rows: usize,
-    /// Bytes of the log that cannot be purged before the next write-out.
+    /// Bytes of the log that cannot be purged before the next flush.
     pub log_bytes: u64,
     /// How many rollups there are.
     pub rollups: u64,
@@ -188,7 +188,7 @@ pub struct Gauges {
 }
 
 impl PartitionState {
-    /// Opens the state as of the last durable write-out, or an empty one if the rows were found damaged before. Blocks.
+    /// Opens the state as of the last durable flush, or an empty one if the rows were found damaged before. Blocks.
     pub(crate) fn open(
         id: PartitionId,
         rows: Arc<dyn RowStore>,
@@ -430,7 +430,7 @@ impl Inner {
         self.tail.last().map(|last| last.position.offset).or(self.summary.offset())
     }
 
-    /// Rows that changed since the last write-out.
+    /// Rows that changed since the last flush.
     pub fn dirty_rows(&self) -> usize {
         self.recent_dirty.rows
             + self.identities_at_consumed.producers.dirty()

@@ -1,5 +1,5 @@
 //! The rollups in memory, which take precedence over those in the row store: rows that changed since they were written, rows of
-//! the last write-out, and rows that were read lately. Pure.
+//! the last flush, and rows that were read lately. Pure.
 
 use super::recent_row::RecentRow;
 use hourmark_model::domain::{AppId, Hour, Selection};
@@ -12,7 +12,7 @@ const READ_ROWS_MAX: usize = 1024;
 
 /// With more rows than this for each app, they are history. That seldom changes again, so keeping it saves no writes.
 const HISTORY_ROWS: usize = 8;
-/// So its bytes count this many times, and it is written out and forgotten sooner.
+/// So its bytes count this many times, and it is flushed and forgotten sooner.
 const HISTORY_WEIGHT: usize = 3;
 
 /// Rows of one app, ascending by hour.
@@ -51,7 +51,7 @@ pub struct Recent {
     apps: BTreeMap<AppId, Vec<CachedRow>>,
     /// The rows that changed since the last [`Recent::take`].
     dirty: Amount,
-    /// The rows that are being written out.
+    /// The rows that are being flushed.
     writing: Amount,
     quarantined: BTreeMap<u64, Quarantined>,
     read: ReadRows,
@@ -64,11 +64,11 @@ struct CachedRow {
     row: RecentRow,
     /// Changed since the last [`Recent::take`].
     is_dirty: bool,
-    /// Being written out.
+    /// Being flushed.
     is_writing: bool,
 }
 
-/// A cache of rows that were read from the store since the last write-out. When the younger half is full it becomes the older
+/// A cache of rows that were read from the store since the last flush. When the younger half is full it becomes the older
 /// one, whose rows are forgotten.
 #[derive(Debug, Default)]
 struct ReadRows {
@@ -76,7 +76,7 @@ struct ReadRows {
     older: BTreeMap<(AppId, Hour), RecentRow>,
 }
 
-/// Changed rows, which are to be written out.
+/// Changed rows, which are to be flushed.
 #[derive(Debug, Default, Clone)]
 pub struct Changes {
     /// Rollups by app.
@@ -111,7 +111,7 @@ impl Recent {
         self.apps.get(app).map_or(&[], Vec::as_slice)
     }
 
-    /// Caches a row that was read from the row store since the last write-out began.
+    /// Caches a row that was read from the row store since the last flush began.
     pub fn keep_read(&mut self, app: &AppId, hour: Hour, row: RecentRow) {
         if self.read.younger.len() >= READ_ROWS_MAX {
             self.read.older = std::mem::take(&mut self.read.younger);
@@ -212,7 +212,7 @@ impl Recent {
         self.unwritten()
     }
 
-    /// The taken rows are in the row store now. Forgets all rows that have not changed since, except those of this write-out if
+    /// The taken rows are in the row store now. Forgets all rows that have not changed since, except those of this flush if
     /// they are less than `share`: they are likely to change again soon.
     pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
         let written = std::mem::take(&mut self.writing);
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_earlier_write_outs_are_forgotten() {
+    fn rows_of_earlier_flushes_are_forgotten() {
         let mut recent = Recent::default();
         put(&mut recent, 1, 1);
         let taken = recent.take();

@@ -123,7 +123,7 @@ fn count(log: &mut Log, replica: &Replica, hours: impl Iterator<Item = u8> + Clo
 async fn one_row_an_hour() -> (MemoryDisk, Log) {
     let (mut log, replica) = (Log::default(), Replica::new(&Limits::default()));
     count(&mut log, &replica, 0..250);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let (rows, mut batch) = (&*replica.state.shared.rows, RowBatch::default());
     for ((app, hour), (revision, rollup)) in log.model.rollups.clone() {
         batch.put(blocks(rows).key(&keys::rollup(&app, hour)), StoredRollup { revision, rollup }.encode().into());
@@ -164,7 +164,7 @@ async fn a_snapshot_is_of_its_moment_although_rows_change_and_are_joined() {
     let (source, receiver) = (open(disk), Replica::new(&Limits::default()));
     let (snapshot, digest) = (source.state.snapshot().await.unwrap(), source.state.digest());
     count(&mut log, &source, (0..=255).step_by(3));
-    source.state.write_out().await.unwrap();
+    source.state.flush().await.unwrap();
     source.state.join_blocks().await.unwrap();
     receiver.state.install(snapshot.durable, snapshot.chunks).await.unwrap();
     assert_eq!(receiver.state.verify().await.unwrap(), digest);

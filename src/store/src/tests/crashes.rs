@@ -1,4 +1,4 @@
-//! Crashes at every operation of a write-out and of an installation: the old state or the new one must be left.
+//! Crashes at every operation of a flush and of an installation: the old state or the new one must be left.
 
 use super::disk::{Crash, MemoryDisk};
 use super::world::{Given, Log, Replica, app, events, journal, open_state};
@@ -73,11 +73,11 @@ where
 }
 
 #[tokio::test]
-async fn a_crash_at_any_operation_of_a_write_out_leaves_the_state_before_or_after() {
+async fn a_crash_at_any_operation_of_a_flush_leaves_the_state_before_or_after() {
     let mut log = Log::default();
     let mut replica = Replica::new(&Limits::default());
     feed(&mut log, &replica, 20);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let before = replica.state.digest();
     feed(&mut log, &replica, 30);
     let after = replica.state.digest();
@@ -88,7 +88,7 @@ async fn a_crash_at_any_operation_of_a_write_out_leaves_the_state_before_or_afte
         let replaying = Replica::of(MemoryDisk::default(), state.clone());
         log.borrow_mut().feed(&replaying);
         assert_eq!(state.digest(), after);
-        state.write_out().await.is_ok()
+        state.flush().await.is_ok()
     })
     .await;
 }
@@ -98,7 +98,7 @@ async fn a_crash_at_any_operation_of_an_installation_leaves_the_state_before_or_
     let (mut log, mut others) = (Log::default(), Log::default());
     let (replica, source) = (Replica::new(&Limits::default()), Replica::new(&Limits::default()));
     feed(&mut others, &replica, 20);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let large = (0..60_000).map(|number| (9, 1, number * number)).collect();
     log.push_events(&events(2, 0, 1, &[(None, large)]));
     feed(&mut log, &source, 70);
@@ -140,7 +140,7 @@ async fn rows_of_old_generations_are_removed() {
         replica.install_from(&source).await;
         replica.state.clone().remove_old_generations().await;
     }
-    source.state.write_out().await.unwrap();
+    source.state.flush().await.unwrap();
     let rows = |replica: &Replica| replica.state.shared.rows.scan(&[], &[0xff; 8], usize::MAX).unwrap();
     let suffixes = |replica: &Replica| -> Vec<_> {
         rows(replica).into_iter().map(|(key, value)| (key[6..].to_vec(), value)).collect()
@@ -283,20 +283,20 @@ async fn layout_of_snapshots_never_changes() {
 }
 
 #[tokio::test]
-async fn a_full_disk_loses_nothing_and_the_next_write_out_has_it_all() {
+async fn a_full_disk_loses_nothing_and_the_next_flush_has_it_all() {
     let mut log = Log::default();
     let mut replica = Replica::new(&Limits::default());
     feed(&mut log, &replica, 20);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let durable = replica.state.durable();
     feed(&mut log, &replica, 20);
     replica.disk.set_full(true);
-    replica.state.write_out().await.unwrap_err();
+    replica.state.flush().await.unwrap_err();
     assert_eq!(replica.state.durable(), durable);
     log.compare(&replica);
     feed(&mut log, &replica, 5);
     replica.disk.set_full(false);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let digest = replica.state.digest();
     replica.restart(Crash::PowerCut);
     assert_eq!(replica.state.verify().await.unwrap(), digest);
@@ -348,9 +348,9 @@ async fn what_another_writers_full_disk_lost_is_written_again_and_no_installatio
     let mut replica = Replica::of(disk.clone(), open_state(&disk, rows.clone(), &Limits::default()));
     feed(&mut log, &replica, 20);
     rows.forgets.store(true, Relaxed);
-    assert!(matches!(replica.state.write_out().await, Err(Error::Rows(error)) if is_exhausted(&error)));
+    assert!(matches!(replica.state.flush().await, Err(Error::Rows(error)) if is_exhausted(&error)));
     assert_eq!(replica.state.durable().position, None);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
 
     let source = Replica::new(&Limits::default());
     feed(&mut log, &replica, 20);
@@ -398,7 +398,7 @@ async fn a_state_that_a_panic_left_half_changed_is_neither_sent_nor_written() {
     log.feed(&replica);
     replica.state.shared.lock().is_changing = true;
     assert!(replica.state.snapshot().await.is_err());
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     assert_eq!(replica.state.durable().position, None);
 }
 
@@ -407,7 +407,7 @@ async fn a_damaged_row_stops_the_node_and_leaves_a_marker() {
     let mut log = Log::default();
     let mut replica = Replica::new(&Limits::default());
     feed(&mut log, &replica, 20);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     replica.restart(Crash::PowerCut);
     let rows = &replica.state.shared.rows;
     let suffix = crate::rows::keys::rollup(&app("app 1"), hourmark_model::domain::Hour(490_002));
@@ -432,7 +432,7 @@ async fn a_damaged_row_stops_the_node_and_leaves_a_marker() {
 async fn a_state_that_hashed_rollups_otherwise_gets_its_digest_from_the_rows() {
     let (mut log, mut replica) = (Log::default(), Replica::new(&Limits::default()));
     feed(&mut log, &replica, 20);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let digest = replica.state.digest();
     {
         let shared = &replica.state.shared;

@@ -87,7 +87,7 @@ impl World {
     }
 
     async fn settle(&self) {
-        self.replicas[1].state.write_out().await.unwrap();
+        self.replicas[1].state.flush().await.unwrap();
         self.replicas[1].state.sweep().await.unwrap();
     }
 }
@@ -118,7 +118,7 @@ async fn agrees_with_the_model(steps: Vec<(Command, Vec<Event>, u8)>) {
         world.command(&command, later);
         match then {
             0 | 1 => world.settle().await,
-            2 | 3 => world.replicas[1].state.write_out().await.unwrap(),
+            2 | 3 => world.replicas[1].state.flush().await.unwrap(),
             4 => world.replicas[0].install_from(&world.replicas[1]).await,
             _ => {
                 world.replicas[1].state.sweep().await.unwrap();

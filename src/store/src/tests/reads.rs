@@ -1,4 +1,4 @@
-//! Reads and snapshots while write-outs move rows from memory to the store under them.
+//! Reads and snapshots while flushes move rows from memory to the store under them.
 
 use super::disk::{Crash, MemoryDisk};
 use super::world::{CACHE_BYTES, Log, Replica, SKETCH, app, environment, events, journal, open_state};
@@ -32,9 +32,9 @@ async fn pages_merge_memory_over_rows() {
     let mut log = Log::default();
     let replica = Replica::new(&Limits::default());
     store(&mut log, &replica, &[(1, 1), (1, 3), (1, 5), (2, 9)]);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     store(&mut log, &replica, &[(7, 7)]);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     store(&mut log, &replica, &[(1, 0), (1, 3), (1, 4), (3, 2)]);
     let reader = replica.state.reader();
     let hours = |from: u32, to: u32, limit| {
@@ -76,7 +76,7 @@ async fn pages_merge_memory_over_rows() {
     assert_eq!(reader.get(&app("app 7"), Hour(HOUR)).unwrap().1, None);
 }
 
-/// Rows that do something else first when they are read: to place a write-out between a read of memory and the read of rows that
+/// Rows that do something else first when they are read: to place a flush between a read of memory and the read of rows that
 /// follows it.
 struct Interrupted {
     rows: Arc<dyn RowStore>,
@@ -122,16 +122,16 @@ async fn a_read_never_shows_rows_of_a_later_checkpoint() {
     let state = open_state(&disk, interrupted.clone(), &Limits::default());
     let replica = Replica::of(disk, state);
     store(&mut log, &replica, &[(1, 1), (1, 2)]);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     store(&mut log, &replica, &[(2, 2)]);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
 
-    // Between its reads of memory and of rows, a checkpoint changes both rows and is written out.
+    // Between its reads of memory and of rows, a checkpoint changes both rows and is flushed.
     let (log, replica) = (Arc::new(Mutex::new(log)), Arc::new(replica));
     let (their_log, their_replica) = (Arc::clone(&log), Arc::clone(&replica));
     *interrupted.interruption.lock().unwrap() = Some(Box::new(move || {
         store(&mut their_log.lock().unwrap(), &their_replica, &[(1, 1), (1, 2)]);
-        futures::executor::block_on(their_replica.state.write_out()).unwrap();
+        futures::executor::block_on(their_replica.state.flush()).unwrap();
     }));
     let before = replica.state.consumed().through;
     let page = replica.state.reader().range(&app("app 1"), Hour(HOUR)..Hour(HOUR + 9), 9).unwrap();
@@ -141,11 +141,11 @@ async fn a_read_never_shows_rows_of_a_later_checkpoint() {
 }
 
 #[tokio::test]
-async fn a_snapshot_shows_the_state_it_was_captured_at_while_write_outs_go_on() {
+async fn a_snapshot_shows_the_state_it_was_captured_at_while_flushes_go_on() {
     let (mut log, replica) = (Log::default(), Replica::new(&Limits::default()));
     let all: Vec<(u8, u8)> = (0..100).flat_map(|app| (0..12).map(move |hour| (app, hour))).collect();
     store(&mut log, &replica, &all[..800]);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     store(&mut log, &replica, &all[300..500]);
     let mut capture = replica.state.capture().unwrap();
     let (summary, digest) = (capture.summary().clone(), replica.state.digest());
@@ -156,7 +156,7 @@ async fn a_snapshot_shows_the_state_it_was_captured_at_while_write_outs_go_on() 
         chunks += 1;
         // Changes rows and adds new ones, some of them in the part that was sent already.
         store(&mut log, &replica, &all[100 * chunks..100 * chunks + 400]);
-        replica.state.write_out().await.unwrap();
+        replica.state.flush().await.unwrap();
     }
     assert!(chunks >= 3, "{chunks}");
     assert_eq!(checker.finish().unwrap().0, summary);
@@ -187,8 +187,8 @@ async fn until_the_last_step_of_a_checkpoint_the_state_is_as_it_was() {
         sizes.push(rest.remaining());
         assert_eq!(replica.state.digest(), before);
         log.compare(&replica);
-        // A write-out or a snapshot in between has nothing of the checkpoint.
-        replica.state.write_out().await.unwrap();
+        // A flush or a snapshot in between has nothing of the checkpoint.
+        replica.state.flush().await.unwrap();
         assert_eq!(replica.state.verify().await.unwrap(), before);
         assert_eq!(replica.state.capture().unwrap().summary().digest(), before);
     }
@@ -267,7 +267,7 @@ async fn acceptance_and_figures_are_of_the_tail() {
     let account = replica.state.account();
     assert_eq!((account.events, account.pending, account.tally.total()), (17, 5, 12));
     assert!(replica.state.backlog().since.is_some() && figures.dirty_rows > 0);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let figures = replica.state.figures();
     assert_eq!((figures.dirty_rows, figures.durable), (0, Some(Offset(1))));
     assert_eq!(*replica.state.watch_durable().borrow(), replica.state.durable().position);
@@ -286,7 +286,7 @@ async fn chunks_are_shared_between_the_tables_of_applied_and_consumed() {
     let checkpoint = log.fold(&replica, None, 0, &BTreeSet::new());
     log.push_checkpoint(&checkpoint);
     log.feed(&replica);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     let inner = replica.state.shared.lock();
     let chunks = |table: &crate::dedup::Identities| -> Vec<_> {
         table.producers.window(b"producer 1").unwrap().chunks().map(|(_, chunk)| Arc::as_ptr(chunk)).collect()
@@ -295,7 +295,7 @@ async fn chunks_are_shared_between_the_tables_of_applied_and_consumed() {
     assert_eq!(inner.identities_at_consumed.producers.remembered(), 1000.min(SEQUENCES_MIN));
 }
 
-/// sled with real threads: reads, snapshots and write-outs at the same time, then a restart.
+/// sled with real threads: reads, snapshots and flushes at the same time, then a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn sled_serves_reads_and_snapshots_while_it_is_written() {
     let directory = tempfile::tempdir().unwrap();
@@ -330,14 +330,14 @@ async fn sled_serves_reads_and_snapshots_while_it_is_written() {
     for round in 0..40 {
         store(&mut log, &replica, &rows_of_app);
         if round % 2 == 0 {
-            state.write_out().await.unwrap();
+            state.flush().await.unwrap();
         }
         if round % 5 == 0 {
             assert_eq!(state.verify().await.unwrap(), state.digest());
         }
     }
     reads.await.unwrap();
-    state.write_out().await.unwrap();
+    state.flush().await.unwrap();
     let digest = state.digest();
     drop((state, replica));
     rows.close().unwrap();

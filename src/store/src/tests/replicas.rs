@@ -149,7 +149,7 @@ impl Run {
             }
             Step::WriteOut(replica) => {
                 let state = &self.replicas[replica].state;
-                state.write_out().await.unwrap();
+                state.flush().await.unwrap();
                 assert_eq!(state.durable().position.map(|position| position.offset), state.consumed().through);
             }
             Step::Restart(replica, crash) => {

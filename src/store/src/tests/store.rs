@@ -1,4 +1,4 @@
-//! The store of a node: opening, damage, automatic write-outs, removal.
+//! The store of a node: opening, damage, automatic flushes, removal.
 
 use super::disk::{Crash, MemoryDisk};
 use super::world::{
@@ -48,7 +48,7 @@ async fn replica_of(store: &Store, disk: &MemoryDisk, id: u16) -> Replica {
 }
 
 #[tokio::test(start_paused = true)]
-async fn partitions_are_written_out_after_the_interval_and_can_be_purged_then() {
+async fn partitions_are_flushed_after_the_interval_and_can_be_purged_then() {
     let disk = MemoryDisk::default();
     let (store, metrics) = open(&disk, Policy::default()).await;
     let replica = replica_of(&store, &disk, 1).await;
@@ -62,7 +62,7 @@ async fn partitions_are_written_out_after_the_interval_and_can_be_purged_then() 
     assert!(metrics.store.rows_written.get() >= 2);
 
     count_one(&mut log, &replica);
-    store.request_write_out();
+    store.request_flush();
     let begin = tokio::time::Instant::now();
     durable.changed().await.unwrap();
     assert!(begin.elapsed() <= Duration::from_secs(2), "the log asked for it");
@@ -102,7 +102,7 @@ async fn a_checkpoint_waits_while_memory_is_full_of_earlier_ones_but_not_for_a_f
 }
 
 #[tokio::test]
-async fn one_flush_makes_all_partitions_durable_and_closing_writes_out() {
+async fn one_flush_makes_all_partitions_durable_and_closing_flushes() {
     let disk = MemoryDisk::default();
     let (store, _) = open(&disk, Policy::default()).await;
     let replicas = [replica_of(&store, &disk, 0).await, replica_of(&store, &disk, 5).await];
@@ -114,9 +114,9 @@ async fn one_flush_makes_all_partitions_durable_and_closing_writes_out() {
         })
         .collect();
     let operations = disk.operations();
-    assert!(store.write_out().await.unwrap() > 4);
+    assert!(store.flush().await.unwrap() > 4);
     assert_eq!(disk.operations() - operations, 3, "two batches, one sync");
-    assert_eq!(store.write_out().await.unwrap(), 0);
+    assert_eq!(store.flush().await.unwrap(), 0);
     store.close().await.unwrap();
     let disk = disk.after(Crash::PowerCut);
     let (store, _) = open(&disk, Policy::default()).await;
@@ -138,7 +138,7 @@ async fn a_failed_sync_of_a_removal_stops_the_node_and_nothing_is_durable_after_
     disk.fail_sync();
     assert!(store.remove_partition(PartitionId(2)).await.is_err());
     assert!(environment.tasks.failed().await.contains("removing rollups failed"));
-    assert!(store.write_out().await.is_err(), "what the removal could not sync may have been other partitions' rows");
+    assert!(store.flush().await.is_err(), "what the removal could not sync may have been other partitions' rows");
     assert_eq!(stays.state.durable().position, None);
 }
 
@@ -149,7 +149,7 @@ async fn a_removed_partition_is_empty_when_it_comes_back() {
     for id in [1, 2] {
         count_one(&mut Log::default(), &replica_of(&store, &disk, id).await);
     }
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     store.remove_partition(PartitionId(1)).await.unwrap();
     assert!(store.find(PartitionId(1)).is_none());
     assert_eq!(store.open_partition(PartitionId(1)).await.unwrap().durable().position, None);
@@ -162,7 +162,7 @@ async fn a_read_of_a_partition_that_is_removed_meanwhile_says_so() {
     let (store, _) = open(&disk, Policy::default()).await;
     let replica = replica_of(&store, &disk, 1).await;
     count_one(&mut Log::default(), &replica);
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     let (reader, hours) = (replica.state.reader(), Hour(490_001)..Hour(490_002));
     assert_eq!(reader.range(&app("app 1"), hours.clone(), 9).unwrap().rows.len(), 1);
     store.remove_partition(PartitionId(1)).await.unwrap();
@@ -171,19 +171,19 @@ async fn a_read_of_a_partition_that_is_removed_meanwhile_says_so() {
 }
 
 #[tokio::test]
-async fn a_partition_that_is_opened_again_is_as_it_was_written_out_and_the_one_before_writes_no_more() {
+async fn a_partition_that_is_opened_again_is_as_it_was_flushed_and_the_one_before_writes_no_more() {
     let disk = MemoryDisk::default();
     let (store, _) = open(&disk, Policy::default()).await;
     let (mut log, id) = (Log::default(), PartitionId(1));
     let before = replica_of(&store, &disk, 1).await;
     count_one(&mut log, &before);
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     let written = before.state.durable().position.map(|at| at.offset);
     count_one(&mut log, &before);
 
     let again = store.open_partition(id).await.unwrap();
     assert_eq!(again.applied(), written);
-    before.state.write_out().await.unwrap();
+    before.state.flush().await.unwrap();
     assert_eq!(store.open_partition(id).await.unwrap().applied(), written);
 
     let again = replica_of(&store, &disk, 1).await;
@@ -192,14 +192,14 @@ async fn a_partition_that_is_opened_again_is_as_it_was_written_out_and_the_one_b
 }
 
 #[tokio::test]
-async fn a_write_out_that_waits_brings_nothing_back_that_was_removed() {
+async fn a_flush_that_waits_brings_nothing_back_that_was_removed() {
     let disk = MemoryDisk::default();
     let (store, _) = open(&disk, Policy::default()).await;
     let replica = replica_of(&store, &disk, 1).await;
     let (mut log, id) = (Log::default(), PartitionId(1));
     count_one(&mut log, &replica);
     let exclusive = Arc::clone(&replica.state.shared.writing).lock_owned().await;
-    let waiting = replica.state.write_out();
+    let waiting = replica.state.flush();
     tokio::pin!(waiting);
     assert!(futures::poll!(&mut waiting).is_pending());
     drop(exclusive);
@@ -207,7 +207,7 @@ async fn a_write_out_that_waits_brings_nothing_back_that_was_removed() {
     removed.unwrap();
     written.unwrap();
     count_one(&mut log, &replica);
-    replica.state.write_out().await.unwrap();
+    replica.state.flush().await.unwrap();
     assert!(replica.state.snapshot().await.is_err(), "nobody is sent what is removed");
     assert_eq!(store.open_partition(id).await.unwrap().durable().position, None);
 }
@@ -220,7 +220,7 @@ async fn a_partition_whose_rows_are_being_replaced_holds_up_no_other() {
     replicas.iter().for_each(|replica| count_one(&mut Log::default(), replica));
     let _installing = Arc::clone(&replicas[0].state.shared.writing).lock_owned().await;
     let mut durable = replicas[1].state.watch_durable();
-    store.request_write_out();
+    store.request_flush();
     durable.changed().await.unwrap();
     assert_eq!(replicas[0].state.durable().position, None);
 }
@@ -252,7 +252,7 @@ async fn a_partition_with_a_damaged_row_begins_anew_and_no_other() {
     count_one(&mut log, &damaged);
     count_one(&mut Log::default(), &sound);
     let digests = [damaged.state.digest(), sound.state.digest()];
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     // Removes the rollups from the store alone: as if the engine had silently returned to older rows.
     let (rows, prefix) = (&damaged.state.shared.rows, keys::prefix(PartitionId(1), 1));
     let rollups = rows.scan(&[&prefix[..], &[2]].concat(), &[&prefix[..], &[3]].concat(), 9).unwrap();
@@ -290,7 +290,7 @@ async fn a_partition_with_a_damaged_row_begins_anew_and_no_other() {
     assert_ne!(count(), 0, "the old rows may be all there is");
     assert_eq!(damaged.state.shared.rows.get(&unfinished).unwrap(), None);
     log.feed(&damaged);
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!((damaged.state.verify().await.unwrap(), count()), (digests[0], 0));
     drop(store);
@@ -394,7 +394,7 @@ async fn rows_that_a_crash_left_of_a_removal_count_nothing() {
     let replica = replica_of(&store, &disk, 1).await;
     let mut log = Log::default();
     count_one(&mut log, &replica);
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     let mut removed = RowBatch::default();
     removed.remove(keys::current(PartitionId(1)));
     replica.state.shared.rows.apply(removed).unwrap();
@@ -412,7 +412,7 @@ async fn a_state_of_a_newer_build_is_left_alone() {
     let (store, _) = open(&disk, Policy::default()).await;
     let replica = replica_of(&store, &disk, 1).await;
     count_one(&mut Log::default(), &replica);
-    store.write_out().await.unwrap();
+    store.flush().await.unwrap();
     let (rows, key) = (&replica.state.shared.rows, replica.state.shared.key(1, &keys::state()));
     let mut newer = codec::begin(99);
     newer.extend_from_slice(&rows.get(&key).unwrap().unwrap()[5..]);
@@ -434,7 +434,7 @@ fn only_large_checkpoints_are_applied_off_the_async_threads() {
     assert_eq!(state.pace(&payload(1, 16 << 10)), Pace::Quick, "of events only the headers are read");
 }
 
-/// Whatever bit is flipped in its files, a store either has a state that was written out once, or reports damage. sled itself
+/// Whatever bit is flipped in its files, a store either has a state that was flushed once, or reports damage. sled itself
 /// opens some of these files without an error, with the newest head of the state and older rollups.
 #[tokio::test]
 async fn a_flipped_bit_in_the_files_of_sled_is_found_out() {
@@ -453,7 +453,7 @@ async fn a_flipped_bit_in_the_files_of_sled_is_found_out() {
         let few = || vec![(round.wrapping_mul(37) % 250, round % 20, 5)];
         let all = || (0..250).flat_map(|app| (0..20).map(move |hour| (app, hour, 5))).collect();
         count(&mut log, &replica, if round == 0 { all() } else { few() });
-        replica.state.write_out().await.unwrap();
+        replica.state.flush().await.unwrap();
         written.push(replica.state.digest());
         // Another partition's rows, so that the file has many parts.
         let mut others = RowBatch::default();
