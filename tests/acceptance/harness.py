@@ -148,7 +148,7 @@ QUANTILES = "0.5,0.9,0.95,0.99,0.999"
 
 
 def answers(cluster, levels=("hour", "day", "app")):
-    """All answers of the cluster, as the rows that compare.py reads."""
+    """All answers of the cluster, as rows."""
     apps, cursor = [], ""
     while True:
         _, page = cluster.ask(f"/v1/apps?limit=1000{cursor}")
@@ -174,15 +174,6 @@ def answers(cluster, levels=("hour", "day", "app")):
         if "app" in levels and hours:
             _, summary = cluster.ask(f"/v1/apps/{quoted(name)}/summary?from=1970-01-01&to=2261-12-31&q={QUANTILES}")
             yield row("app", name, None, None, summary)
-
-
-def answers_over_all(cluster, days):
-    """The same for the levels app, all_day and all, from the questions over all apps. At most 1,000 apps and 2,500 days."""
-    _, top = cluster.ask(f"/v1/top?from=1970-01-01&limit=1000&q={QUANTILES}")
-    yield from (row("app", app["app_id"], None, None, app) for app in top["apps"])
-    yield row("all", None, None, None, top["total"])
-    _, series = cluster.ask(f"/v1/series?from={min(days)}&to={next_day(max(days))}&step=day&q={QUANTILES}")
-    yield from (row("all_day", None, point["from"][:10], None, point) for point in series["points"])
 
 
 def next_day(day):
