@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests real processes under faults: nodes on separate machines (network namespaces, ext4 disks), and clients that keep track
-of the answers they got. Prints what happened; exits 1 if a guarantee was broken, 0 if the test had to be skipped.
+of the answers they got. Prints what happened; exits 1 if a guarantee was broken or a requirement is missing.
 
     tests/chaos/run.py --minutes 10
     tests/chaos/run.py --power-cuts 50 --power-cuts-of-all 20
@@ -31,8 +31,8 @@ def isolate():
     """Goes on in namespaces of its own, or ends the script if that cannot be."""
     missing = what_is_missing()
     if missing:
-        say(f"SKIPPED: the chaos run needs {missing}")
-        sys.exit(0)
+        say(f"error: the chaos run needs {missing}")
+        sys.exit(1)
     if not os.path.exists(BINARY):
         say(f"there is no {BINARY}: build it, or name another with HOURMARK_BINARY")
         sys.exit(1)
@@ -72,15 +72,16 @@ def parse():
 def what_is_missing():
     if not sys.platform.startswith("linux") or os.geteuid() != 0:
         return "Linux and root"
-    for tool in ("ip", "mkfs.ext4", "unshare", "mount"):
+    packages = {"ip": "iproute2", "mkfs.ext4": "e2fsprogs", "unshare": "util-linux", "mount": "mount", "losetup": "mount"}
+    for tool, package in packages.items():
         if not shutil.which(tool):
-            return f"the program {tool}"
+            return f"the program {tool} (Debian: apt-get install {package})"
     if not os.path.exists("/dev/net/tun"):
-        return "/dev/net/tun"
+        return "/dev/net/tun (modprobe tun, or pass the device to the container)"
     if subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True).returncode != 0:
-        return "the right to make namespaces"
+        return "the right to make namespaces (CAP_SYS_ADMIN)"
     if subprocess.run(["losetup", "-f"], capture_output=True).returncode != 0:
-        return "a loop device"
+        return "a loop device (modprobe loop, or run the container with --privileged)"
     return None
 
 
