@@ -259,7 +259,7 @@ def click_through(browser: Browser) -> None:
 
 
 def main() -> None:
-    project = Path(harness.ROOT, "src/dashboard/page/jsconfig.json")
+    [project] = Path(harness.ROOT, "src").glob("**/dashboard/page/jsconfig.json")
     with subprocess.Popen([Path(sys.argv[1], "node_modules/.bin/tsc"), "--project", project]) as types, chromium() as browser:
         click_through(browser)
     assert types.returncode == 0, "the types of the scripts do not hold"
