@@ -1,0 +1,76 @@
+//! Which crate may depend on what. Cargo enforces each manifest; these tests keep the manifests to the architecture.
+
+use super::{code, sources};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The crates that only process data.
+const DATA_CRATES: &[&str] = &[
+    "hourmark-model",
+    "hourmark-readers",
+    "hourmark-auth",
+    "hourmark-ingest",
+    "hourmark-aggregate",
+    "hourmark-store",
+    "hourmark-query",
+];
+
+/// The stages of a node, which only `hourmark-node` connects.
+const STAGES: &[&str] = &["hourmark-ingest", "hourmark-aggregate", "hourmark-store", "hourmark-query"];
+
+/// A library, and the only part of its crate that may name it.
+const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
+    ("openraft::", "cluster/src/raft/"),
+    ("use sled::", "src/store/src/rows/sled/"),
+    ("sketches_ddsketch::", "src/model/src/domain/sketch.rs"),
+];
+
+/// All direct and indirect dependencies of a package, including those of its tests.
+fn dependencies(package: &str) -> BTreeSet<String> {
+    let lock: toml::Table = include_str!("../../Cargo.lock").parse().unwrap();
+    let mut direct: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for locked in lock["package"].as_array().unwrap() {
+        let listed = locked.get("dependencies").and_then(toml::Value::as_array).into_iter().flatten();
+        // An entry is a name, followed by a version if several are in use.
+        let names = listed.map(|entry| entry.as_str().unwrap().split(' ').next().unwrap());
+        direct.entry(locked["name"].as_str().unwrap()).or_default().extend(names);
+    }
+    let mut found = BTreeSet::new();
+    let mut pending = direct[package].clone();
+    while let Some(name) = pending.pop() {
+        if found.insert(name.to_owned()) {
+            pending.extend(&direct[name]);
+        }
+    }
+    found
+}
+
+#[test]
+fn the_data_crates_build_without_raft_or_http() {
+    for library in ["openraft", "axum", "hyper", "http", "reqwest"] {
+        assert!(dependencies("hourmark").contains(library), "{library} is no longer used: update this test");
+        for package in DATA_CRATES {
+            assert!(!dependencies(package).contains(library), "{package} depends on {library}");
+        }
+    }
+}
+
+#[test]
+fn the_stages_do_not_depend_on_each_other() {
+    for stage in STAGES {
+        let used = dependencies(stage);
+        let other = STAGES.iter().find(|other| used.contains(**other));
+        assert_eq!(other, None, "{stage} must declare a trait that hourmark-node implements");
+    }
+}
+
+#[test]
+fn wrapped_libraries_are_named_only_by_their_wrapper() {
+    let sources = sources();
+    for (library, wrapper) in WRAPPED_LIBRARIES {
+        let users: Vec<_> = sources.iter().filter(|(_, text)| code(text).any(|line| line.contains(library))).collect();
+        assert!(!users.is_empty(), "{library} is no longer used: update this test");
+        for (file, _) in users {
+            assert!(file.starts_with(wrapper), "{file} names {library}");
+        }
+    }
+}
