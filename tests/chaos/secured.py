@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sets a secured cluster up by the commands in docs/start.md, on three machines (network namespaces). Uses it by curl, requests, a browser
+"""Sets a secured cluster up by the commands in docs/operations/cluster.md, on three machines (network namespaces). Uses it by curl, requests, a browser
 and through nginx. Then kills and splits nodes while secrets are sent in all the wrong places, and looks for them in all that was said.
 
     tests/chaos/secured.py [--seconds 20]
@@ -57,7 +57,7 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
 
 def documented() -> list[str]:
     """The blocks of commands in the manual: certificates, a node's start, and the first steps with the cluster."""
-    section = Path(ROOT, "docs/start.md").read_text().split("## Three machines on a network")[1].split("\n## ")[0]
+    section = Path(ROOT, "docs/operations/cluster.md").read_text().split("## Three machines on a network")[1].split("\n## ")[0]
     return [re.sub(r"^\$ ", "", block, flags=re.MULTILINE) for block in re.findall(r"```console\n(.*?)```", section, re.DOTALL)]
 
 

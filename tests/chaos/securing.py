@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Secures a running cluster step by step as docs/security.md says, while clients send and ask.
+"""Secures a running cluster step by step as docs/operations/security.md says, while clients send and ask.
 
     tests/chaos/securing.py
 

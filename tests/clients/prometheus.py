@@ -3,7 +3,7 @@
 
     tests/clients/prometheus.py [--port 27300]
 
-Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/grafana.md and of the
+Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/guides/grafana.md and of the
 dashboard, with its variables filled in as Grafana does.
 """
 import argparse
@@ -109,7 +109,7 @@ def eventually(what: str, holds: Callable[[], bool]) -> None:
 
 
 def blocks(language: str) -> list[str]:
-    return re.findall(rf"```{language}\n(.*?)```", (DOCS / "grafana.md").read_text(), re.DOTALL)
+    return re.findall(rf"```{language}\n(.*?)```", (DOCS / "guides/grafana.md").read_text(), re.DOTALL)
 
 
 def history() -> Events:

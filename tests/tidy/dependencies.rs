@@ -20,7 +20,7 @@ const STAGES: &[&str] = &["hourmark-ingest", "hourmark-aggregate", "hourmark-sto
 /// A library, and the only part of its crate that may name it.
 const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("openraft::", "cluster/src/raft/"),
-    ("use sled::", "src/store/src/rows/sled/"),
+    ("sled::Db", "src/store/src/rows/sled/"),
     ("sketches_ddsketch::", "src/model/src/domain/sketch.rs"),
 ];
 

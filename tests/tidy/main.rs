@@ -4,6 +4,7 @@
 
 mod dependencies;
 mod imports;
+mod links;
 mod released_interface;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ fn sources() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
     for folder in ["src", "cluster/src", "cluster/base/src", "simulation/src"] {
-        collect(&root.join(folder), &mut files);
+        collect(&root.join(folder), "rs", &mut files);
     }
     let name = |path: &Path| path.strip_prefix(root).unwrap().display().to_string();
     // Tests may use more than what they test. Only the path below the root counts: the root may be in any folder.
@@ -26,12 +27,12 @@ fn sources() -> Vec<(String, String)> {
     sources
 }
 
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) {
+fn collect(directory: &Path, extension: &str, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            collect(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            collect(&path, extension, files);
+        } else if path.extension().is_some_and(|found| found == extension) {
             files.push(path);
         }
     }

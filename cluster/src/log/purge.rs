@@ -6,7 +6,7 @@
 //! size.
 //!
 //! The next segment is filled with zeros slowly, until half of the current one is in use. Then it is taken as it is: a log that
-//! fills so quickly keeps the disk busy, and zeros would slow it down (docs/decisions/0014). Where the file system cannot reserve
+//! fills so quickly keeps the disk busy, and zeros would slow it down (docs/internals/decisions/0014). Where the file system cannot reserve
 //! room, the next segment has to be filled completely, and is filled at twice the pace of the current one.
 //!
 //! A full disk is no failure: [`super::Log::space`] reports it, and the work is tried again until there is space. On file systems

@@ -1,8 +1,8 @@
 //! One segment file: created before it is needed, filled from front to back, then used again as another segment.
 //!
 //! The file has its full size before its first record. Its room is reserved where the file system can do that, and then filled with
-//! zeros as far as there is time: appending then changes no metadata, and an fsync is one write to the disk (docs/decisions/0014).
-//! Writes go past the page cache (docs/decisions/0007). The header is synced before the file gets its name, so every named segment
+//! zeros as far as there is time: appending then changes no metadata, and an fsync is one write to the disk (docs/internals/decisions/0014).
+//! Writes go past the page cache (docs/internals/decisions/0007). The header is synced before the file gets its name, so every named segment
 //! has one:
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! Memory and log stay within their limits.
 //!
-//! Source: docs/configuration.md, `inflight_bytes_max` and `log_bytes_max`; docs/architecture.md: the log is purged up to
+//! Source: docs/reference/configuration.md, `inflight_bytes_max` and `log_bytes_max`; docs/internals/architecture.md: the log is purged up to
 //! what is durable in the rollups.
 
 use super::violation::Violation;

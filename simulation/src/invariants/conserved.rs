@@ -1,6 +1,6 @@
 //! No event disappears: every acked event is counted or in quarantine.
 //!
-//! Source: docs/architecture.md: events in the log = counted + duplicate + quarantined.
+//! Source: docs/internals/architecture.md: events in the log = counted + duplicate + quarantined.
 
 use super::violation::Violation;
 use crate::client::Client;

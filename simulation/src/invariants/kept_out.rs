@@ -1,6 +1,6 @@
 //! Who lacks the right gets nothing done: neither a key that is removed or for other apps, nor a node without a good certificate.
 //!
-//! Source: docs/security.md.
+//! Source: docs/operations/security.md.
 
 use super::violation::Violation;
 

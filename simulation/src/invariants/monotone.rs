@@ -1,6 +1,6 @@
 //! `consumed` only moves forward, the same checkpoints move it on every replica, and no replica loses what was durable.
 //!
-//! Source: docs/architecture.md, "The one invariant".
+//! Source: docs/internals/architecture.md, "The one invariant".
 
 use super::violation::Violation;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! A node never purges log entries that are not durable in its rollups.
 //!
-//! Source: docs/architecture.md, "The one invariant". Systems that break it lose events.
+//! Source: docs/internals/architecture.md, "The one invariant". Systems that break it lose events.
 
 use super::violation::Violation;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Replicas with equal `consumed` have equal digests, and all reach the same `consumed` in the end.
 //!
-//! Source: docs/architecture.md: a rollup depends on the values in it, not on their order.
+//! Source: docs/internals/architecture.md: a rollup depends on the values in it, not on their order.
 
 use super::violation::Violation;
 use crate::client::Client;

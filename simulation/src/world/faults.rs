@@ -347,7 +347,7 @@ impl World {
 }
 
 /// Whether the node has renewed one of the files by which it notices a copy. It does so within a second of an ack, and
-/// `docs/guarantees.md` promises nothing for a directory that is stale by less.
+/// `docs/reference/guarantees.md` promises nothing for a directory that is stale by less.
 fn is_noticed(copy: &SimulatedDisk, disk: &SimulatedDisk) -> bool {
     let birth = |disk: &SimulatedDisk, name: &str| disk.fork().birth(name.as_ref()).ok().flatten();
     ["incarnation", "incarnations"].into_iter().any(|name| birth(copy, name) != birth(disk, name))

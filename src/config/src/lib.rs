@@ -2,7 +2,7 @@
 //!
 //! A setting has one name in four spellings: `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the
 //! command line, `HOURMARK_MAX_FUTURE` in the environment. The first value that is found counts, in the order flag,
-//! environment, file, default. The help of `hourmark start` and `docs/configuration.md` are printed from [`SETTINGS`].
+//! environment, file, default. The help of `hourmark start` and `docs/reference/configuration.md` are printed from [`SETTINGS`].
 
 mod memory;
 mod setting;
@@ -248,11 +248,11 @@ fn is_unspecified(address: &str) -> bool {
     cluster::ip_of(address).is_some_and(|ip| ip.is_unspecified())
 }
 
-/// Prints `docs/configuration.md` from [`SETTINGS`].
+/// Prints `docs/reference/configuration.md` from [`SETTINGS`].
 pub fn documentation() -> String {
     let mut page = String::from(
         "# Configuration\n\n\
-         <!-- Printed from src/config.rs; `UPDATE=1 cargo test -p hourmark --lib configuration_page` rewrites it. -->\n\n\
+         <!-- Printed from src/config; `UPDATE=1 cargo test -p hourmark --lib configuration_page` rewrites it. -->\n\n\
          Every setting of a node can be given in four places. The first that is there wins:\n\n\
          1. a flag of `hourmark start`: `--max-future 30m`\n\
          2. an environment variable: `HOURMARK_MAX_FUTURE=30m`\n\

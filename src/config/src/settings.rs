@@ -1,8 +1,8 @@
 //! The settings: their fields and their defaults.
 //!
 //! To add a setting: add a field to [`Config`], its default to `Config::default`, and a row to `SETTINGS` in `table.rs`; pass it on in
-//! `src/node/mod.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
-//! prints it into `docs/configuration.md` and the help texts.
+//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
+//! prints it into `docs/reference/configuration.md` and the help texts.
 
 use cluster::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;

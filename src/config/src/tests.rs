@@ -154,12 +154,12 @@ fn clients_are_told_an_address_that_they_can_reach() {
 
 #[test]
 fn configuration_page_equals_the_settings() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, documentation()).unwrap();
     }
     let page = std::fs::read_to_string(&path).unwrap();
-    assert!(page == documentation(), "docs/configuration.md is stale: run with UPDATE=1 to rewrite it");
+    assert!(page == documentation(), "docs/reference/configuration.md is stale: run with UPDATE=1 to rewrite it");
 }
 
 #[test]

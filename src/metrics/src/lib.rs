@@ -405,7 +405,9 @@ mod tests {
         let text = metrics.text(Exposition::Prometheus);
         let is_of_a_name = |letter: char| letter == '_' || letter.is_ascii_alphanumeric();
         let mut found = 0;
-        for page in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs")).unwrap() {
+        let manual = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+        let sections = ["start", "guides", "operations", "reference"];
+        for page in sections.iter().flat_map(|section| std::fs::read_dir(manual.join(section)).unwrap()) {
             let path = page.unwrap().path();
             // The page on Grafana names the metrics of apps, and is held against a scrape of them.
             if path.extension().is_none_or(|kind| kind != "md") || path.ends_with("grafana.md") {

@@ -1,4 +1,4 @@
-//! What one query may take, and why it is refused. `docs/grafana.md` names these numbers.
+//! What one query may take, and why it is refused. `docs/guides/grafana.md` names these numbers.
 
 /// Bytes of a query.
 pub const QUERY_BYTES_MAX: usize = 16 * 1024;

@@ -250,7 +250,7 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
         words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
     };
     let (scraped, named) =
-        (names(&fake().query().scrape("", 2).await), names(include_str!("../../../../../docs/grafana.md")));
+        (names(&fake().query().scrape("", 2).await), names(include_str!("../../../../../docs/guides/grafana.md")));
     assert!(!named.is_empty());
     assert_eq!(named.iter().find(|name| !scraped.contains(name)), None);
 }
