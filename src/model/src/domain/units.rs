@@ -1,5 +1,9 @@
 //! Parses and formats durations and sizes as people write them: `1h30m`, `250ms`, `16MiB`.
+//!
+//! Every flag, setting and parameter uses these parsers. They wrap the crates `humantime` and `bytesize`, and reject the inputs
+//! for which those return a surprising value. Formatting is done here, because the output is part of the HTTP API.
 
+use bytesize::ByteSize;
 use std::time::Duration;
 
 /// Units of a duration in nanoseconds, largest first.
@@ -16,23 +20,42 @@ const DURATION_UNITS: [(&str, u64); 7] = [
 /// Units of a size in bytes, largest first.
 const BYTE_UNITS: [(&str, usize); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
-/// Parses a duration: whole numbers, each with its unit, which are added (`10m`, `1h30m`, `250ms`). A bare `0` needs no
-/// unit.
+/// The spellings of months and years in `humantime`. They are rejected because they have no fixed length: a year has 365.25 days
+/// there and 365 in PromQL. `1M` is also too easy to confuse with `1m`.
+const CALENDAR_UNITS: [&str; 8] = ["M", "month", "months", "y", "yr", "yrs", "year", "years"];
+
+/// The longest duration that [`format_duration`] can print: about 584 years.
+const DURATION_MAX: Duration = Duration::from_nanos(u64::MAX);
+
+/// Parses a duration: one or more numbers with units, which are added (`250ms`, `1h30m`, `1.5h`, `2w`, `10 minutes`).
+///
+/// Units are case-sensitive and range from nanoseconds to weeks. A bare `0` needs no unit. Returns `None` for any other text, and for
+/// more than `u64::MAX` nanoseconds.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    if text == "0" {
-        return Some(Duration::ZERO);
+    match text {
+        "" => return None,
+        "0" => return Some(Duration::ZERO),
+        _ => {}
     }
-    let mut rest = text;
-    let mut total_ns: u64 = 0;
-    while !rest.is_empty() {
-        let (number, after) = split_number(rest)?;
-        let unit_length = after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len());
-        let (unit, after) = after.split_at(unit_length);
-        let (_, unit_ns) = DURATION_UNITS.iter().find(|(name, _)| *name == unit)?;
-        total_ns = total_ns.checked_add(number.checked_mul(*unit_ns)?)?;
-        rest = after;
+    // The terms are added here, because `humantime` panics on some sums that overflow.
+    let is_same_term = |byte: &u8, next: &u8| !byte.is_ascii_alphabetic() || next.is_ascii_alphabetic();
+    let mut total = Duration::ZERO;
+    for term in text.as_bytes().chunk_by(is_same_term) {
+        let term = str::from_utf8(term).expect("a term ends after an ASCII letter or with the text");
+        total = total.checked_add(parse_duration_term(term)?)?;
     }
-    (!text.is_empty()).then(|| Duration::from_nanos(total_ns))
+    (total <= DURATION_MAX).then_some(total)
+}
+
+/// Parses one number with its unit.
+fn parse_duration_term(term: &str) -> Option<Duration> {
+    let (number, unit) = term.split_at(term.find(char::is_alphabetic)?);
+    // `humantime` would read `1 30m` as 130 minutes.
+    let has_inner_space = number.trim().contains(char::is_whitespace);
+    if has_inner_space || CALENDAR_UNITS.contains(&unit) {
+        return None;
+    }
+    humantime::parse_duration(term).ok()
 }
 
 /// Formats a duration for [`parse_duration`], in the largest unit that divides it.
@@ -45,13 +68,18 @@ pub fn format_duration(duration: Duration) -> String {
     format!("{}{unit}", total_ns / unit_ns)
 }
 
-/// Parses a size: a whole number with `KiB`, `MiB`, `GiB`, `B` or no unit, with or without a space between them.
+/// Parses a size: a number of bytes, or a number with a unit (`4096`, `16MiB`, `10 MB`, `1.5GiB`).
+///
+/// Units are case-insensitive. `Ki` and `KiB` are 1024 bytes, `K` and `KB` are 1000 bytes, and so on up to `EiB` and `EB`. Whole numbers
+/// are exact; a fraction is computed in floating point and rounded down. Returns `None` for any other text, and on overflow.
 pub fn parse_bytes(text: &str) -> Option<usize> {
-    let (number, unit) = split_number(text)?;
-    let unit = unit.trim_start();
-    let (_, unit_bytes) =
-        BYTE_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit) || unit.is_empty() && *name == "B")?;
-    usize::try_from(number).ok()?.checked_mul(*unit_bytes)
+    let text = text.trim_end();
+    let ByteSize(bytes) = text.parse().ok()?;
+    // `bytesize` saturates on overflow, so the maximum is valid only if it was written out in bytes.
+    if bytes == u64::MAX && text.trim_end_matches(['B', 'b']).trim_end().parse() != Ok(u64::MAX) {
+        return None;
+    }
+    usize::try_from(bytes).ok()
 }
 
 /// Formats a size for [`parse_bytes`], in the largest unit that divides it.
@@ -61,13 +89,6 @@ pub fn format_bytes(bytes: usize) -> String {
         .find(|(_, unit_bytes)| bytes >= *unit_bytes && bytes.is_multiple_of(*unit_bytes))
         .unwrap_or(&("B", 1));
     format!("{}{unit}", bytes / unit_bytes)
-}
-
-/// Splits off a whole number at the start.
-fn split_number(text: &str) -> Option<(u64, &str)> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, rest) = text.split_at(digits);
-    Some((number.parse().ok()?, rest))
 }
 
 #[cfg(test)]
@@ -83,23 +104,84 @@ mod tests {
     }
 
     #[test]
-    fn durations_without_a_unit_or_with_nonsense_are_refused() {
-        for text in ["", "10", "m", "10 m", "-1s", "1.5h", "10x", "99999999999999d", "off"] {
+    fn durations_may_have_weeks_fractions_spaces_and_long_units() {
+        let cases = [
+            ("2w", 1_209_600),
+            ("1w1d", 691_200),
+            ("1.5h", 5400),
+            ("1h 30m", 5400),
+            ("10 minutes", 600),
+            ("2days", 172_800),
+        ];
+        for (text, seconds) in cases {
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(seconds)), "{text}");
+        }
+        assert_eq!(parse_duration("5µs"), Some(Duration::from_micros(5)));
+    }
+
+    #[test]
+    fn malformed_durations_are_rejected() {
+        for text in ["", " ", "10", "m", "-1s", "10x", "off", "1H", "1h0", "1h30", "1 30m", "1.h", "0.5ns"] {
             assert_eq!(parse_duration(text), None, "{text}");
         }
     }
 
     #[test]
-    fn bytes_take_binary_units_only() {
-        assert_eq!(parse_bytes("16MiB"), Some(16 << 20));
-        assert_eq!(parse_bytes("16 mib"), Some(16 << 20));
-        assert_eq!(parse_bytes("4096"), Some(4096));
-        for text in ["", "MiB", "1.5GiB", "-1", "10MB", "99999999999999999999"] {
+    fn months_and_years_are_rejected() {
+        for unit in CALENDAR_UNITS {
+            assert!(humantime::parse_duration(&format!("1{unit}")).is_ok(), "{unit}");
+            assert_eq!(parse_duration(&format!("1{unit}")), None, "{unit}");
+            assert_eq!(parse_duration(&format!("1d 1 {unit}")), None, "{unit}");
+        }
+    }
+
+    #[test]
+    fn durations_that_overflow_are_rejected() {
+        assert_eq!(parse_duration("18446744073709551615ns"), Some(DURATION_MAX));
+        for text in ["18446744073709551615ns1ns", "99999999999999d", "18446744073709551615s1000ms"] {
+            assert_eq!(parse_duration(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn sizes_have_binary_or_decimal_units() {
+        let binary =
+            [("4096", 4096), ("4096 ", 4096), ("7b", 7), ("16MiB", 16 << 20), ("16 mib", 16 << 20), ("1Ki", 1024)];
+        let decimal = [("1K", 1000), ("1kB", 1000), ("10MB", 10_000_000), ("10m", 10_000_000)];
+        for (text, bytes) in binary.into_iter().chain(decimal) {
+            assert_eq!(parse_bytes(text), Some(bytes), "{text}");
+        }
+        assert_eq!(parse_bytes("1.5GiB"), Some(3 << 29));
+    }
+
+    #[test]
+    fn malformed_sizes_are_rejected() {
+        for text in ["", "MiB", "-1", "1.5", "1e3", "10 bytes", "1MiB1KiB"] {
+            assert_eq!(parse_bytes(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn large_sizes_are_exact_or_rejected() {
+        assert_eq!(parse_bytes("9007199254740993B"), usize::try_from((1u64 << 53) + 1).ok());
+        assert_eq!(parse_bytes(&format_bytes(usize::MAX)), Some(usize::MAX));
+        for text in
+            ["99999999999999999999", "18446744073709551616B", "18446744073709551615KB", "17179869184GiB", "16.5EiB"]
+        {
             assert_eq!(parse_bytes(text), None, "{text}");
         }
     }
 
     proptest! {
+        #[test]
+        fn whole_numbers_of_any_two_units_add_up_exactly(
+            terms in prop::collection::vec((0..100_000u64, 0..DURATION_UNITS.len()), 2),
+        ) {
+            let text: String = terms.iter().map(|(number, unit)| format!("{number}{}", DURATION_UNITS[*unit].0)).collect();
+            let total_ns = terms.iter().map(|(number, unit)| number * DURATION_UNITS[*unit].1).sum();
+            prop_assert_eq!(parse_duration(&text), Some(Duration::from_nanos(total_ns)));
+        }
+
         #[test]
         fn durations_survive_writing_and_reading(ns in any::<u64>()) {
             let duration = Duration::from_nanos(ns);

@@ -284,7 +284,7 @@ fn ago(text: &str) -> Option<Duration> {
 }
 
 fn duration(text: &str) -> Option<Duration> {
-    match text.strip_suffix('w') {
+    match text.strip_suffix('w').filter(|weeks| weeks.parse::<u16>().is_ok()) {
         Some(weeks) => Some(Duration::from_hours(7 * 24) * u32::from(weeks.parse::<u16>().ok()?)),
         None => parse_duration(text),
     }
