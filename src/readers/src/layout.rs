@@ -2,7 +2,8 @@
 
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use crate::cells::number::Marks;
-use crate::cells::rules::{APP, Cells, KIND, RowError, Rules, shown};
+use crate::cells::record::{APP, Cells, KIND, shown};
+use crate::cells::rules::{RowError, Rules};
 use crate::detect::columns::Choice;
 use crate::formats::access_log::AccessLog;
 use crate::formats::gatling;

@@ -21,19 +21,20 @@ mod mapping;
 mod media;
 pub mod ndjson;
 mod reason;
+mod rejections;
 mod stages;
 pub mod syntax;
 #[cfg(test)]
 mod tests;
 pub mod text;
 
-pub(crate) use cells::rules::explain_time;
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines};
 pub use expired::Expired;
 pub use layout::{Encoded, Layout};
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
-pub use reason::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
+pub use reason::{Field, Reason};
+pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;

@@ -2,5 +2,6 @@
 
 pub mod date;
 pub mod number;
+pub mod record;
 pub mod rules;
 pub mod time;

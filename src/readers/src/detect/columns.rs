@@ -2,7 +2,7 @@
 
 use super::tools::{APP_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
 use crate::cells::number::without_unit;
-use crate::cells::rules::{APP, CLOCK, KIND, TIME, VALUE, shown};
+use crate::cells::record::{APP, CLOCK, KIND, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
 use crate::mapping::{Mapping, Unit};
 
@@ -31,7 +31,7 @@ impl Column {
 pub struct Choice {
     /// The program that has written the input, if it is known.
     pub tool: Option<&'static str>,
-    /// The number of the column for each of the [cells](crate::cells::rules::Cells).
+    /// The number of the column for each of the [cells](crate::cells::record::Cells).
     pub columns: [Option<usize>; 5],
     /// Their names, fit for messages.
     pub names: [String; 5],

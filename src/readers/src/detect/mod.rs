@@ -7,7 +7,7 @@ pub mod unsupported;
 use super::layout::{Layout, Shape, lines};
 use super::mapping::Mapping;
 use crate::Reason;
-use crate::cells::rules::{VALUE, shown};
+use crate::cells::record::{VALUE, shown};
 use crate::detect::unsupported as stranger;
 use crate::formats::objects::Objects;
 use crate::formats::table::HEADER_LINES_MAX;

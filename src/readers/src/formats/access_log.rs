@@ -2,7 +2,8 @@
 
 use crate::Reason;
 use crate::cells::number::without_unit;
-use crate::cells::rules::{Cell, Cells, RowError, VALUE, shown};
+use crate::cells::record::{Cell, Cells, VALUE, shown};
+use crate::cells::rules::RowError;
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, Choice, Column, choose};
 use crate::detect::tools::tool;

@@ -1,7 +1,8 @@
 //! Gatling's `simulation.log`: lines with tabs, or the binary records of its newer versions.
 
 use crate::Reason;
-use crate::cells::rules::{Cell, RowError};
+use crate::cells::record::Cell;
+use crate::cells::rules::RowError;
 use crate::detect::columns::Column;
 use crate::stages::encoding::text;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};

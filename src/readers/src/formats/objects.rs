@@ -1,6 +1,7 @@
 //! Finds cells in lines of JSON objects. A field within another is named by its path, such as `data.tags.name`.
 
-use crate::cells::rules::{APP, CLOCK, Cells, RowError, TIME};
+use crate::cells::record::{APP, CLOCK, Cells, TIME};
+use crate::cells::rules::RowError;
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
 use crate::{Field, Reason, syntax};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};

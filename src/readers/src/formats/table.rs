@@ -4,7 +4,8 @@
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
 use crate::Reason;
-use crate::cells::rules::{Cell, Cells, RowError, TIME, VALUE, shown, time_of};
+use crate::cells::record::{Cell, Cells, TIME, VALUE, shown};
+use crate::cells::rules::{RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
 use crate::mapping::Mapping;

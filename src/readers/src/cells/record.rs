@@ -1,0 +1,24 @@
+//! The cells of one record, and how their text is quoted in messages.
+
+use std::borrow::Cow;
+
+/// The text of a field; empty if the record has none.
+pub type Cell<'a> = Cow<'a, [u8]>;
+
+/// The fields of a record that matter, by the constants below.
+pub type Cells<'a> = [Cell<'a>; 5];
+pub const APP: usize = 0;
+pub const TIME: usize = 1;
+/// The time of day, where [`TIME`] has the date alone.
+pub const CLOCK: usize = 2;
+pub const VALUE: usize = 3;
+/// What tells requests from other records.
+pub const KIND: usize = 4;
+
+/// A user's text for a message: in quotes, without control characters, and not too long.
+pub fn shown(text: &str) -> String {
+    const LETTERS_MAX: usize = 60;
+    let start: String =
+        text.chars().take(LETTERS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    format!("\"{start}{}\"", if text.chars().nth(LETTERS_MAX).is_some() { "…" } else { "" })
+}

@@ -1,0 +1,115 @@
+//! Collects the rejected lines of one request, with their messages, and warnings about the accepted lines.
+
+use crate::cells::rules::explain_time;
+use crate::mapping::OptionStyle;
+use crate::ndjson::{AMBIGUOUS_MIN, app_and_time};
+use crate::reason::{Field, Reason};
+use crate::syntax;
+use hourmark_model::domain::{AppId, ResponseTime};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// Refused lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
+pub const REJECTIONS_LISTED_MAX: usize = 16_384;
+
+/// Lines that are read once more, to say where they are not JSON, or what is wrong with their time.
+const EXPLAINED_MAX: usize = 100;
+
+/// Pairs of app and reason that are counted apart in one request.
+const TALLIES_MAX: usize = 100;
+
+/// The lines that were refused, and doubts about the others.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rejections {
+    /// How many.
+    pub count: u64,
+    /// Number and reason of the first [`REJECTIONS_LISTED_MAX`].
+    pub listed: Vec<(u64, Reason)>,
+    /// Of some of those, the number and a message that says more than the reason.
+    pub explained: Vec<(u64, String)>,
+    /// How many each app has for each reason. The app is empty where it is not known, or there are too many.
+    pub tallies: BTreeMap<(String, Reason), u64>,
+    /// What may be wrong with events that were taken, once for each kind. The kind stands before the first colon.
+    pub warnings: Vec<String>,
+}
+
+impl Rejections {
+    /// Whether a line may have been refused for this reason: it is listed so, or not all are listed.
+    pub fn may_have(&self, reason: Reason) -> bool {
+        self.count > self.listed.len() as u64 || self.listed.iter().any(|(_, listed)| *listed == reason)
+    }
+
+    /// Why a listed line was refused, in words.
+    pub fn message(&self, line: u64, reason: Reason) -> String {
+        let explained = self.explained.binary_search_by_key(&line, |(explained, _)| *explained);
+        explained.map_or_else(|_| reason.to_string(), |place| self.explained[place].1.clone())
+    }
+
+    /// Says of the line that was added last where its `text` is not JSON, if that is why it was refused. `what` the text is.
+    pub fn explain(&mut self, what: impl fmt::Display, text: &[u8]) {
+        if let Some((line, Reason::InvalidJson | Reason::InvalidUtf8)) = self.listed.last()
+            && self.count == self.listed.len() as u64
+            && self.explained.len() < EXPLAINED_MAX
+            && let Some(why) = syntax::explain(text)
+        {
+            self.explained.push((*line, format!("{what} is not one JSON value: {why}")));
+        }
+    }
+
+    /// Adds a refused line of an app.
+    pub fn add(&mut self, line: u64, reason: Reason, app: &str) {
+        self.count += 1;
+        if self.listed.len() < REJECTIONS_LISTED_MAX {
+            self.listed.push((line, reason));
+        }
+        let mut key = (if AppId::check(app).is_ok() { app.to_owned() } else { String::new() }, reason);
+        if self.tallies.len() >= TALLIES_MAX && !self.tallies.contains_key(&key) {
+            key.0.clear();
+        }
+        *self.tallies.entry(key).or_default() += 1;
+    }
+
+    /// Adds a refused line with a message of its own.
+    pub fn add_explained(&mut self, line: u64, reason: Reason, app: &str, message: String) {
+        self.add(line, reason, app);
+        if self.count == self.listed.len() as u64 {
+            self.explained.push((line, message));
+        }
+    }
+
+    /// Adds a usual line that was refused, and reads its `text` for the app and the cause. `what` the text is.
+    #[cold]
+    pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
+        let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
+        let is_explained = reason.field() == Some(Field::Timestamp) && self.explained.len() < EXPLAINED_MAX;
+        match is_explained.then(|| explain_time(&time)).flatten() {
+            Some(message) => self.add_explained(line, reason, &app, message),
+            None => self.add(line, reason, &app),
+        }
+        self.explain(what, text);
+    }
+
+    /// Adds a warning, unless there is one of its kind.
+    pub fn warn(&mut self, kind: &str, more: impl FnOnce() -> String) {
+        if !self.warnings.iter().any(|warning| warning.starts_with(kind)) {
+            self.warnings.push(format!("{kind}: {}", more()));
+        }
+    }
+
+    /// Warns if the response time of an event is more likely in another unit.
+    #[inline]
+    pub fn error(&mut self, app: &str, value: ResponseTime) {
+        if value >= AMBIGUOUS_MIN {
+            self.warn_of_days(app, value);
+        }
+    }
+
+    #[cold]
+    fn warn_of_days(&mut self, app: &str, value: ResponseTime) {
+        self.warn("a response took days", || {
+            let (ms, option) = (value.as_ms(), OptionStyle::Both.option("unit", "us|ns"));
+            let days = ms / AMBIGUOUS_MIN.as_ms();
+            format!("{ms} ms, {days:.1} days, in app {app}. Is that the right unit? If not, erase these events and send them with {option}")
+        });
+    }
+}
