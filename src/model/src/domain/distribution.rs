@@ -1,6 +1,6 @@
 //! What a rollup tells of the distribution of its values: quantiles, and how many are below a limit. Both come with bounds.
 
-use super::{NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Values};
+use super::{Below, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Values};
 
 /// Relative error that rounding may add to the edges of a bin. `ln` and the division after it err by some 3e-13 of a bin for keys
 /// up to 1,320, which is 6e-15 of the value; this is far above it.
@@ -20,17 +20,6 @@ pub struct Estimate {
     pub high_ms: f64,
     /// The true value, if it is known and whole nanoseconds. A double cannot hold all digits of a long one.
     pub exact: Option<ResponseTime>,
-}
-
-/// How many values are below a limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Below {
-    /// The estimate.
-    pub count: u64,
-    /// There are at least so many.
-    pub low: u64,
-    /// And at most so many.
-    pub high: u64,
 }
 
 impl Rollup {

@@ -1,6 +1,7 @@
 //! The types that all modules share: apps, event times, hours, rollups, producers. No I/O, no async, no clock.
 
 mod app_id;
+mod below;
 mod calendar;
 mod counts;
 mod distribution;
@@ -19,8 +20,9 @@ mod time;
 mod units;
 
 pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
+pub use below::Below;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
-pub use distribution::{Below, Estimate};
+pub use distribution::Estimate;
 pub use erasure::{Erased, Selection};
 pub use identity::{Acceptance, DedupResult, DedupResults, Identity, PRODUCER_ID_BYTES_MAX, ProducerId, Sequence};
 pub use quantile::Quantile;

@@ -15,6 +15,7 @@ mod level;
 mod reads;
 mod rollup;
 mod scan;
+mod stored_at;
 mod token;
 
 pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
@@ -25,9 +26,10 @@ pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
 pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS, LEVEL_SCANS};
 pub use reads::{
-    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredAt,
-    StoredHours, StoredSummary,
+    AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
+    StoredSummary,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use scan::{AppFilter, AppRollups, Periods, ScanSelection, Scanned, StoredScan, add_to};
+pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

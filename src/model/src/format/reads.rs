@@ -3,13 +3,12 @@
 //! These are no byte layouts. They are here because `query` asks, and `rollup` (stored rows) and `aggregate` (open windows) answer.
 //! Those that are serialized are parts of messages in `query`, so their fields keep their order and types.
 
-use super::{ScanSelection, Scanned, StoredRollup};
+use super::{ScanSelection, Scanned, StoredAt, StoredRollup};
 use crate::domain::{AppId, Hour, Rollup};
 use cluster_base::Offset;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Selects hours of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,19 +39,6 @@ pub struct AppSelection {
     pub after: Option<String>,
     /// How many apps to return at most, the first by name.
     pub apps_max: usize,
-}
-
-/// The state that stored rows are of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StoredAt {
-    /// Everything up to and including this offset is in the rows; `None` before the first checkpoint.
-    pub consumed: Option<Offset>,
-    /// Event time reached, in ms since the Unix epoch.
-    pub watermark_ms: u64,
-    /// The rows have all events that were acked so long ago.
-    pub age: Duration,
-    /// The revision of an hour that has no stored rollup: above that of all that were erased.
-    pub revision_floor: u64,
 }
 
 /// Stored hours of an app.
