@@ -8,7 +8,7 @@ use hourmark_readers::Rejections;
 /// Counts the request if it may be stored. It is refused as a whole, so that a retry with another key has the same events.
 pub async fn check(request: &Request, allowance: &RequestQuota, known: Option<&KnownApps>) -> Result<(), Denied> {
     check_scope(request, allowance)?;
-    let events = request.partitions.iter().map(|part| u64::from(part.events)).sum();
+    let events = request.event_count();
     allowance.count_events(events)?;
     let Some(known) = known else { return Ok(()) };
     let unknown = known.unknown(apps(request));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  requests ──parts──▶ channel ──▶ queue ── full, old enough, or the log is idle ──▶ entry (edge, sequence) ──▶ append
-//!  requests ◀─────────────────────────── verdict of each part ◀──────────────────────────────────────────────────┘
+//!  requests ◀──────────────────────────── result of each part ◀──────────────────────────────────────────────────┘
 //! ```
 //!
 //! - An idle node adds no latency, and a busy one writes large entries. While few entries are in flight, the next one is appended at
@@ -11,7 +11,7 @@
 //! - An entry is encoded once. However often it is appended, (edge, sequence) tells every replica whether it has seen it.
 //! - The sequences in flight span fewer than [`SEQUENCE_SPAN_MAX`]: a replica remembers that many.
 //! - Parts for a partition that does not answer must not use up the node's budget for all partitions. When the budget is nearly used up,
-//!   the newest of these parts are refused.
+//!   the newest of these parts are rejected.
 
 mod queue;
 #[cfg(test)]
@@ -126,7 +126,7 @@ async fn run(
         tokio::select! {
             // Answers first: they allow further entries.
             biased;
-            Some((sequence, verdicts)) = in_flight.next() => queue.answered(sequence, &verdicts),
+            Some((sequence, results)) = in_flight.next() => queue.answered(sequence, &results),
             count = arrivals.recv_many(&mut arrived, PARTS_WAITING_MAX), if is_open && queue.has_room() => {
                 is_open = count > 0;
                 arrived.drain(..).for_each(|part| queue.push(part));
@@ -145,22 +145,22 @@ struct Appender {
 }
 
 impl Appender {
-    /// Appends an entry; returns its sequence and the verdicts on its parts.
+    /// Appends an entry; returns its sequence and the deduplication results of its parts.
     async fn append(self, entry: PendingEntry) -> (u64, Result<DedupResults, AppendError>) {
         let begin = Instant::now();
-        let verdicts = self.verdicts(&entry).await;
+        let results = self.append_and_decode(&entry).await;
         self.metrics.append_seconds.observe(begin.elapsed().as_secs_f64());
-        if verdicts == Err(AppendError::ClockSkew) {
+        if results == Err(AppendError::ClockSkew) {
             self.metrics.clock_skew.inc();
         }
-        (entry.sequence, verdicts)
+        (entry.sequence, results)
     }
 
-    async fn verdicts(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
+    async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
         let append = self.append.append(self.partition, entry.bytes.clone(), entry.deadline);
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
         match postcard::from_bytes::<DedupResults>(&answer) {
-            Ok(verdicts) if verdicts.parts.len() == entry.parts => Ok(verdicts),
+            Ok(results) if results.parts.len() == entry.parts => Ok(results),
             _ => Err(AppendError::Unavailable("the answer does not fit the entry".to_owned())),
         }
     }

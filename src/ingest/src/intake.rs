@@ -1,16 +1,14 @@
-//! Turns the body of a request into a receipt: reads its events, sends each partition its part, and adds up the outcomes.
+//! Turns the body of a request into a receipt: parses its events, sends each partition its part, and adds up the outcomes.
 //!
-//! **What a receipt promises.** Every event in `accepted` is fsynced on a majority of its partition's replicas and counts
-//! once, every one in `duplicate` was counted before. Without a receipt the outcome is unknown: some, all or none of the
-//! events may count. A request with an identity may then be sent again, to any node, and counts once.
+//! **What a receipt promises.** Every event in `accepted` is fsynced on a majority of its partition's replicas and counts once. Every
+//! event in `duplicate` was counted before. Without a receipt the outcome is unknown: some, all or none of the events may count. The
+//! client can then retry a request that has an identity (a producer and a sequence) at any node, and its events count once.
 //!
-//! **Requests with an identity.** Each producer has a home partition, which decides whether a sequence is new, a duplicate, reused for
-//! another body, or expired. It gets its part first, even if that has no events. The other partitions get theirs only if the home
-//! partition has not refused, but also if it has answered "duplicate": so a retry completes what an interrupted attempt has left out.
+//! **Retries.** Which event times are accepted depends on the clock. The producer's home partition therefore stores the time limits of
+//! the first attempt, and a retry is parsed with those: it rejects the same lines and accepts the same events. Retention is checked
+//! again. The stored limits also reject expired events that are older than the first attempt's oldest accepted event.
 //!
-//! Which event times are accepted depends on the clock. So the home partition remembers the time limits of the first attempt, and a
-//! retry is read with those: it refuses the same lines, and accepts the same events. Retention is checked anew. The stored
-//! limits also refuse expired events that are older than the first attempt's oldest accepted one.
+//! `intake/delivery.rs` describes the protocol and its invariants.
 
 mod delivery;
 mod translate;
@@ -155,9 +153,17 @@ impl Intake {
         let level = metrics.in_flight_bytes.clone();
         let admission = Admission::new(settings.in_flight_bytes_max, settings.in_flight_requests_max, level);
         let edge = environment.entropy.next_u128();
-        let environment = environment.clone();
-        let (batchers, buffers, builders) = Default::default();
-        let shared = Shared { environment, append, settings, metrics, admission, buffers, builders, edge, batchers };
+        let shared = Shared {
+            environment: environment.clone(),
+            append,
+            settings,
+            metrics,
+            admission,
+            buffers: BufferPool::default(),
+            builders: BuilderPool::default(),
+            edge,
+            batchers: Mutex::default(),
+        };
         Intake { shared: Arc::new(shared) }
     }
 
@@ -176,6 +182,7 @@ impl Intake {
         &self.shared.buffers
     }
 
+    /// The counters that ingestion updates. The HTTP layer adds its own observations to them.
     pub fn metrics(&self) -> &IngestMetrics {
         &self.shared.metrics
     }
@@ -192,15 +199,7 @@ impl Intake {
         let (body, permit) = self.decompress(body, permit).await?;
         let delivery = Delivery { intake: self, deadline, permit: Arc::new(permit) };
         let mut receipt = match producer {
-            None => {
-                let is_strict = body.is_strict;
-                let (mut request, _) = self.read(body, limits, self.shared.append.slots()).await?;
-                if is_strict {
-                    delivery.refuse_unless_whole(&mut request)?;
-                }
-                delivery.check(&request).await?;
-                delivery.deliver(request, None, Receipt::default()).await?
-            }
+            None => delivery.deliver_anonymous(body, limits).await?,
             // Boxed, because it is large and many requests have no identity.
             Some(producer) => Box::pin(delivery.deliver_identified(body, limits, producer)).await?,
         };
@@ -261,7 +260,8 @@ impl Intake {
         let shared = &self.shared;
         let mut batchers = lock(&shared.batchers);
         let start = || {
-            let (append, metrics) = (shared.append.clone(), shared.metrics.clone());
+            let append = shared.append.clone();
+            let metrics = shared.metrics.clone();
             Batcher::start(&shared.environment, append, partition, shared.edge, shared.admission.clone(), metrics)
         };
         batchers.entry(partition).or_insert_with(start).clone()

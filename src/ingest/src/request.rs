@@ -30,6 +30,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// The number of events in all parts.
+    pub(crate) fn event_count(&self) -> u64 {
+        self.partitions.iter().map(|part| u64::from(part.events)).sum()
+    }
+
     /// The time of its oldest event.
     pub fn oldest(&self) -> Option<EventTime> {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
@@ -164,12 +169,6 @@ mod tests {
     use hourmark_model::domain::{EventTime, ResponseTime, SLOTS};
     use hourmark_readers::REJECTIONS_LISTED_MAX;
 
-    impl Request {
-        fn events(&self) -> u64 {
-            self.partitions.iter().map(|part| u64::from(part.events)).sum()
-        }
-    }
-
     fn line(app_id: &str, time: u64, response_time: u64) -> String {
         let time = EventTime(time);
         format!(r#"{{"app_id":"{app_id}","timestamp":"{time}","response_time_ms":{response_time}}}"#)
@@ -234,7 +233,7 @@ mod tests {
     fn each_event_goes_to_the_partition_of_its_app() {
         let lines: Vec<String> = (0..100).map(|i| line(&format!("app-{}", i % 10), i, i)).collect();
         let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
-        assert_eq!(request.events(), 100);
+        assert_eq!(request.event_count(), 100);
         assert_eq!(request.rejections, Rejections::default());
         let mut seen = 0;
         for part in &request.partitions {
@@ -254,7 +253,7 @@ mod tests {
         let bad = REJECTIONS_LISTED_MAX + 50;
         let body = format!("{}\n{}\n{}", line("a", 0, 1), "x\n".repeat(bad), line("a", 0, 1));
         let request = read(&body, Format::Lines, 4).unwrap();
-        assert_eq!((request.events(), request.rejections.count), (2, bad as u64));
+        assert_eq!((request.event_count(), request.rejections.count), (2, bad as u64));
         let expected: Vec<_> = (0..REJECTIONS_LISTED_MAX as u64).map(|line| (line + 2, Reason::InvalidJson)).collect();
         assert!(request.rejections.listed == expected);
     }
@@ -283,7 +282,7 @@ mod tests {
                 Request::read_with(builder, &body, format, TimeLimits::NONE, Expired::default(), &slots(4), on_block)
                     .unwrap();
             assert!(shown == body, "{format:?} of {events}");
-            assert_eq!(request.events(), events);
+            assert_eq!(request.event_count(), events);
         }
     }
 
@@ -292,7 +291,7 @@ mod tests {
         let text = |number: u64| if number.is_multiple_of(700) { "x".to_owned() } else { line("a", number, number) };
         let lines: Vec<String> = (1..=5000).map(text).collect();
         let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
-        assert_eq!(request.events(), 4993);
+        assert_eq!(request.event_count(), 4993);
         let refused: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
         assert_eq!(request.rejections.listed, refused);
     }
@@ -337,7 +336,7 @@ mod tests {
             &mut |_| {},
         )
         .unwrap();
-        assert_eq!(again.events(), 2);
+        assert_eq!(again.event_count(), 2);
     }
 
     #[test]
@@ -346,7 +345,7 @@ mod tests {
         let body = lines.join("\n");
         assert!(body.len() < 16 << 20);
         assert!(read(&body, Format::Lines, 1).unwrap_err().bytes > BATCH_BYTES_MAX);
-        assert_eq!(read(&body, Format::Lines, 4).unwrap().events(), 50_000);
+        assert_eq!(read(&body, Format::Lines, 4).unwrap().event_count(), 50_000);
     }
 
     #[test]
@@ -362,7 +361,7 @@ mod tests {
             body.push('\n');
         }
         let request = read(&body, Format::Lines, 1).unwrap();
-        assert!(request.events() > 170_000);
+        assert!(request.event_count() > 170_000);
         assert!(request.partitions[0].batch.len() < BATCH_BYTES_MAX);
     }
 }

@@ -98,14 +98,14 @@ impl Partition {
     fn apply(&mut self, bytes: &Bytes) -> DedupResults {
         let Entry::Events(mut entry) = Entry::decode(bytes).unwrap() else { panic!("not events") };
         let key = (entry.edge, entry.edge_sequence);
-        if let Some(verdicts) = self.edges.get(&key) {
-            return verdicts.clone();
+        if let Some(results) = self.edges.get(&key) {
+            return results.clone();
         }
         let offset = 10 + self.entries.len() as u64;
         let parts: Vec<DedupResult> =
             entry.parts.iter().map(|part| self.judge(part.identity.as_ref(), offset)).collect();
-        let mut verdicts = parts.iter();
-        entry.parts.retain(|_| verdicts.next() == Some(&DedupResult::Accepted));
+        let mut results = parts.iter();
+        entry.parts.retain(|_| results.next() == Some(&DedupResult::Accepted));
         self.entries.push(entry);
         self.edges.entry(key).or_insert(DedupResults { offset, parts }).clone()
     }
@@ -168,14 +168,14 @@ impl FakeLog {
             Some(Fault::Hangs) => std::future::pending().await,
             _ => sleep(Duration::from_micros(self.latency_us.load(Ordering::Relaxed))).await,
         }
-        let verdicts = self.partition(partition.0, |partition| partition.apply(entry));
+        let results = self.partition(partition.0, |partition| partition.apply(entry));
         match fault {
             Some(Fault::Lost) => return Err(unavailable()),
             Some(Fault::Garbled) => return Ok(Bytes::from_static(b"\xff")),
             Some(Fault::Late(by)) => sleep(by).await,
             _ => {}
         }
-        Ok(postcard::to_allocvec(&verdicts).unwrap().into())
+        Ok(postcard::to_allocvec(&results).unwrap().into())
     }
 }
 

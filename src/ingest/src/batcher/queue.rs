@@ -15,7 +15,7 @@ use tokio::time::Instant;
 pub const IN_FLIGHT_MAX: usize = 8;
 /// While fewer entries than this are in flight, the next one follows at once. The leader joins small entries that wait for the same
 /// round, so they need not gather here as well.
-pub const AT_ONCE_MAX: usize = 4;
+pub const IMMEDIATE_MAX: usize = 4;
 /// How long a part waits for others at most: about as long as a few fsyncs.
 pub const AGE_MAX: Duration = Duration::from_millis(20);
 /// The sequences of entries in flight span fewer than this. Replicas remember at least as many, to recognise retries: `src/node` asserts
@@ -28,13 +28,13 @@ const SILENCE_MIN: Duration = Duration::from_millis(250);
 /// Bytes of a part in the header of its entry, besides its producer's name.
 const PART_HEADER_BYTES: usize = 32;
 
-const _: () = assert!(AT_ONCE_MAX < IN_FLIGHT_MAX && IN_FLIGHT_MAX as u64 <= SEQUENCE_SPAN_MAX);
+const _: () = assert!(IMMEDIATE_MAX < IN_FLIGHT_MAX && IN_FLIGHT_MAX as u64 <= SEQUENCE_SPAN_MAX);
 
 /// The outcome of a part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outcome {
     /// Whether its events count.
-    pub verdict: DedupResult,
+    pub result: DedupResult,
     /// The offset that an answer must have reached to include them.
     pub offset: u64,
 }
@@ -50,7 +50,7 @@ pub struct QueuedPart {
 pub struct Waiter {
     pub deadline: Instant,
     pub reply: oneshot::Sender<Result<Outcome, AppendError>>,
-    /// Held until the part is answered or refused, even if its client has disconnected.
+    /// Held until the part is answered or rejected, even if its client has disconnected.
     pub permit: Arc<Permit>,
 }
 
@@ -82,13 +82,21 @@ pub struct PendingEntry {
     pub deadline: Instant,
 }
 
+/// The parts that wait for an entry, and the entries in flight, of one partition.
+///
+/// Replicas recognize a retried entry by its ingest node and sequence. Exactly-once delivery therefore needs these invariants:
+///
+/// - A part goes into at most one entry, and its request gets at most one outcome.
+/// - No two entries have the same sequence.
+/// - The sequences in flight span less than [`SEQUENCE_SPAN_MAX`], so replicas still remember each of them.
+/// - The waiter at index `i` of an entry gets the result of part `i`.
 pub struct Queue {
     edge: u128,
     parts: VecDeque<QueuedPart>,
     /// The size of all `parts`.
     bytes: usize,
     next_sequence: u64,
-    /// The waiters of each entry by its sequence, in the order of its parts. Those refused early are removed from the end, so that the
+    /// The waiters of each entry by its sequence, in the order of its parts. Those rejected early are removed from the end, so that the
     /// others still match their parts.
     in_flight: BTreeMap<u64, Vec<Waiter>>,
     /// When [`Queue::shed`] checks the budget next. An answer of the log puts it off. `None` while no entry is in flight.
@@ -97,8 +105,7 @@ pub struct Queue {
 
 impl Queue {
     pub fn new(edge: u128) -> Queue {
-        let (parts, in_flight) = Default::default();
-        Queue { edge, parts, bytes: 0, next_sequence: 0, in_flight, check_at: None }
+        Queue { edge, parts: VecDeque::new(), bytes: 0, next_sequence: 0, in_flight: BTreeMap::new(), check_at: None }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -117,7 +124,7 @@ impl Queue {
 
     /// Whether the next entry is to be made now.
     pub fn is_due(&self, now: Instant) -> bool {
-        let is_due_early = self.in_flight.len() < AT_ONCE_MAX || self.bytes >= ENTRY_BYTES_TARGET;
+        let is_due_early = self.in_flight.len() < IMMEDIATE_MAX || self.bytes >= ENTRY_BYTES_TARGET;
         self.due_at().is_some_and(|due_at| is_due_early || due_at <= now)
     }
 
@@ -135,7 +142,9 @@ impl Queue {
 
     /// Makes an entry of the oldest parts; the queue must be due. Drops parts whose requests no longer wait. `None` if no others are left.
     pub fn take_entry(&mut self, now: Instant, stamp_ms: u64) -> Option<PendingEntry> {
-        let (mut parts, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut waiters = Vec::new();
+        let mut bytes = 0;
         while bytes < ENTRY_BYTES_TARGET
             && parts.len() < PARTS_MAX
             && let Some(next) = self.parts.pop_front()
@@ -147,6 +156,7 @@ impl Queue {
                 waiters.push(next.waiter);
             }
         }
+        self.assert_bytes_match_parts();
         let deadline = waiters.iter().map(|waiter| waiter.deadline).max()?;
         let sequence = self.next_sequence;
         let oldest = self.in_flight.first_key_value().map_or(sequence, |(oldest, _)| *oldest);
@@ -155,27 +165,44 @@ impl Queue {
             "entry {sequence} would follow {} entries in flight, the oldest of which is {oldest}",
             self.in_flight.len()
         );
+        assert_eq!(waiters.len(), parts.len(), "each part of entry {sequence} must have one waiter");
         self.next_sequence += 1;
-        self.in_flight.insert(sequence, waiters);
+        let replaced = self.in_flight.insert(sequence, waiters);
+        assert!(
+            replaced.is_none(),
+            "sequence {sequence} is already in flight: replicas would drop this entry as a retry"
+        );
         self.check_at.get_or_insert(now + SILENCE_MIN);
         let entry = EventsEntry { edge: self.edge, edge_sequence: sequence, stamp_ms, parts };
         Some(PendingEntry { sequence, parts: entry.parts.len(), bytes: Entry::Events(entry).encode(), deadline })
     }
 
     /// Sends the requests that wait for an entry their outcomes.
-    pub fn answered(&mut self, sequence: u64, verdicts: &Result<DedupResults, AppendError>) {
+    pub fn answered(&mut self, sequence: u64, results: &Result<DedupResults, AppendError>) {
         let waiters = self.in_flight.remove(&sequence).expect("an entry is answered once");
-        for (part, waiter) in waiters.into_iter().enumerate() {
-            waiter.tell(verdicts.as_ref().map(|verdicts| outcome(verdicts, part)).map_err(Clone::clone));
+        if let Ok(results) = results {
+            // The appender has turned a response with the wrong number of results into an error. Shedding may have removed waiters.
+            assert!(
+                waiters.len() <= results.parts.len(),
+                "entry {sequence} has {} waiters, but only {} results",
+                waiters.len(),
+                results.parts.len()
+            );
+        }
+        for (index, waiter) in waiters.into_iter().enumerate() {
+            match results {
+                Ok(results) => waiter.tell(Ok(outcome(results, index))),
+                Err(error) => waiter.tell(Err(error.clone())),
+            }
         }
         if self.in_flight.is_empty() {
             self.check_at = None;
-        } else if !matches!(verdicts, Err(AppendError::Unavailable(_))) {
+        } else if !matches!(results, Err(AppendError::Unavailable(_))) {
             self.check_at = Some(Instant::now() + SILENCE_MIN);
         }
     }
 
-    /// Refuses the newest parts if the log is silent and the budget nearly used up.
+    /// Rejects the newest parts if the log is silent and the budget nearly used up.
     pub fn shed(&mut self, now: Instant, admission: &Admission) {
         if self.check_at.is_none_or(|check_at| now < check_at) {
             return;
@@ -184,32 +211,50 @@ impl Queue {
         // Dropping the parts that no request waits for may free enough.
         self.parts.retain(|part| part.is_wanted(now));
         self.bytes = self.parts.iter().map(QueuedPart::bytes).sum();
-        // Then the newest parts in the queue are refused.
+        // Then the newest parts in the queue are rejected.
         let (mut bytes, mut requests) = admission.excess(now);
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         while (bytes, requests) != (0, 0)
             && let Some(newest) = self.parts.pop_back()
         {
             self.bytes -= newest.bytes();
             bytes = bytes.saturating_sub(newest.waiter.permit.bytes());
             requests = requests.saturating_sub(1);
-            refused.push(newest.waiter);
+            rejected.push(newest.waiter);
         }
-        // If there are not enough, so are requests whose parts are in flight: an entry may hold the parts of many small ones.
-        refused.extend((0..requests).map_while(|_| self.in_flight.values_mut().rev().find_map(Vec::pop)));
-        if !refused.is_empty() {
+        self.assert_bytes_match_parts();
+        // If that is not enough, requests whose parts are in flight are rejected too: an entry may hold the parts of many small requests.
+        // Their events may still count, which `Unavailable` allows.
+        for _ in 0..requests {
+            let Some(newest) = self.in_flight.values_mut().rev().find_map(Vec::pop) else { break };
+            rejected.push(newest);
+        }
+        if !rejected.is_empty() {
             admission.mark_shed(now);
         }
         let reason = "it does not answer, and as much as may wait on this node does";
-        refused.into_iter().for_each(|waiter| waiter.tell(Err(AppendError::Unavailable(reason.to_owned()))));
+        for waiter in rejected {
+            waiter.tell(Err(AppendError::Unavailable(reason.to_owned())));
+        }
+    }
+
+    /// Asserts that no part has left the queue without being subtracted from `bytes`, as far as that is possible in constant time.
+    fn assert_bytes_match_parts(&self) {
+        assert_eq!(
+            self.parts.is_empty(),
+            self.bytes == 0,
+            "the queue has {} parts, but counts {} bytes",
+            self.parts.len(),
+            self.bytes
+        );
     }
 }
 
-fn outcome(verdicts: &DedupResults, part: usize) -> Outcome {
-    let verdict = verdicts.parts[part];
-    let offset = match verdict {
+fn outcome(results: &DedupResults, part: usize) -> Outcome {
+    let result = results.parts[part];
+    let offset = match result {
         DedupResult::Duplicate { offset, .. } => offset,
-        DedupResult::Accepted | DedupResult::Reused | DedupResult::Expired | DedupResult::TableFull => verdicts.offset,
+        DedupResult::Accepted | DedupResult::Reused | DedupResult::Expired | DedupResult::TableFull => results.offset,
     };
-    Outcome { verdict, offset }
+    Outcome { result, offset }
 }

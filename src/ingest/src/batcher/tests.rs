@@ -1,6 +1,6 @@
 //! Entries and faults of the log: which parts count, how often, and what their senders are told.
 
-use super::queue::{AGE_MAX, AT_ONCE_MAX, IN_FLIGHT_MAX, PARTS_WAITING_MAX};
+use super::queue::{AGE_MAX, IMMEDIATE_MAX, IN_FLIGHT_MAX, PARTS_WAITING_MAX};
 use super::*;
 use crate::testing::{ATTEMPT_MAX, FakeLog, Fault, NOON_MS, environment, permit};
 use bytes::Bytes;
@@ -68,13 +68,13 @@ fn identified(sequence: u64, body_hash: u64) -> Part {
     }
 }
 
-const FIRST: Result<Outcome, AppendError> = Ok(Outcome { verdict: DedupResult::Accepted, offset: 10 });
+const FIRST: Result<Outcome, AppendError> = Ok(Outcome { result: DedupResult::Accepted, offset: 10 });
 
 #[tokio::test(start_paused = true)]
 async fn parts_beyond_those_that_may_wait_get_their_turn() {
     let fixture = Fixture::new(&[]);
     let outcomes = fixture.send_all((0..3 * PARTS_WAITING_MAX as u64).map(part).collect()).await;
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Outcome { verdict: DedupResult::Accepted, .. }))));
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Outcome { result: DedupResult::Accepted, .. }))));
     assert_eq!(fixture.entries().iter().sum::<usize>(), 3 * PARTS_WAITING_MAX);
 }
 
@@ -99,31 +99,31 @@ async fn parts_that_come_while_the_log_is_busy_share_an_entry() {
         sleep(Duration::from_millis(ms)).await;
         fixture.send_all(parts.map(part).collect()).await
     };
-    let busy = futures::future::join_all((0..AT_ONCE_MAX as u64).map(|ms| after(ms, ms..ms + 1)));
-    let (busy, others) = tokio::join!(busy, after(AT_ONCE_MAX as u64, 10..18));
+    let busy = futures::future::join_all((0..IMMEDIATE_MAX as u64).map(|ms| after(ms, ms..ms + 1)));
+    let (busy, others) = tokio::join!(busy, after(IMMEDIATE_MAX as u64, 10..18));
     assert!(busy.into_iter().flatten().chain(others).all(|outcome| outcome.is_ok()));
-    assert_eq!(fixture.entries(), [&[1; AT_ONCE_MAX][..], &[8]].concat());
+    assert_eq!(fixture.entries(), [&[1; IMMEDIATE_MAX][..], &[8]].concat());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_part_waits_no_longer_than_its_age_while_the_log_is_slow() {
-    let fixture = Fixture::new(&[Fault::Late(Duration::from_secs(1)); 2 * AT_ONCE_MAX]);
+    let fixture = Fixture::new(&[Fault::Late(Duration::from_secs(1)); 2 * IMMEDIATE_MAX]);
     let begin = Instant::now();
     let after = async |ms| {
         sleep(Duration::from_millis(ms)).await;
         fixture.send(part(ms), 10).await.unwrap()
     };
-    futures::future::join_all((0..AT_ONCE_MAX as u64 + 3).map(after)).await;
+    futures::future::join_all((0..IMMEDIATE_MAX as u64 + 3).map(after)).await;
     let ms = |ms: usize| Duration::from_millis(ms as u64);
-    let at_once = (0..AT_ONCE_MAX).map(ms);
-    assert_eq!(fixture.append_times(begin), at_once.chain([ms(AT_ONCE_MAX) + AGE_MAX]).collect::<Vec<_>>());
-    assert_eq!(fixture.entries(), [&[1; AT_ONCE_MAX][..], &[3]].concat());
+    let at_once = (0..IMMEDIATE_MAX).map(ms);
+    assert_eq!(fixture.append_times(begin), at_once.chain([ms(IMMEDIATE_MAX) + AGE_MAX]).collect::<Vec<_>>());
+    assert_eq!(fixture.entries(), [&[1; IMMEDIATE_MAX][..], &[3]].concat());
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_entry_with_its_bytes_does_not_wait() {
     let second = Fault::Late(Duration::from_secs(1));
-    let count = AT_ONCE_MAX + 2;
+    let count = IMMEDIATE_MAX + 2;
     let fixture = Fixture::new(&vec![second; count + 1]);
     let large = large_part(25_000);
     assert!(large.batch.len() > ENTRY_BYTES_TARGET);
@@ -138,7 +138,7 @@ async fn an_entry_with_its_bytes_does_not_wait() {
 async fn an_answer_that_does_not_fit_the_entry_is_no_ack() {
     let fixture = Fixture::new(&[Fault::Garbled]);
     assert!(matches!(fixture.send(part(1), 10).await, Err(AppendError::Unavailable(_))));
-    assert_eq!(fixture.send(part(2), 10).await.unwrap().verdict, DedupResult::Accepted);
+    assert_eq!(fixture.send(part(2), 10).await.unwrap().result, DedupResult::Accepted);
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,19 +171,19 @@ async fn an_entry_too_large_is_not_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_part_gets_its_own_verdict() {
+async fn each_part_gets_its_own_result() {
     let fixture = Fixture::new(&[]);
     fixture.log.partition(0, |partition| partition.sequences_from = 3);
     assert_eq!(fixture.send(identified(5, 1), 10).await, FIRST);
     let outcomes = fixture.send_all(vec![identified(5, 1), identified(5, 2), identified(2, 1), identified(6, 1)]).await;
-    let verdicts = [
+    let results = [
         DedupResult::Duplicate { offset: 10, limits: TimeLimits::NONE },
         DedupResult::Reused,
         DedupResult::Expired,
         DedupResult::Accepted,
     ];
     let offsets = [10, 11, 11, 11];
-    let expected = verdicts.into_iter().zip(offsets).map(|(verdict, offset)| Ok(Outcome { verdict, offset }));
+    let expected = results.into_iter().zip(offsets).map(|(result, offset)| Ok(Outcome { result, offset }));
     assert_eq!(outcomes, expected.collect::<Vec<_>>());
 }
 

@@ -1,4 +1,20 @@
-//! Sends the parts of one request to their partitions.
+//! Sends the parts of one request to their partitions, so that each event counts exactly once.
+//!
+//! A request without an identity sends all its parts concurrently. A request with an identity takes two steps:
+//!
+//! 1. The producer's home partition gets its part, even an empty one, and decides whether the sequence is new, a duplicate, reused or
+//!    expired. The last two end the request before any other partition has seen it.
+//! 2. The other partitions get their parts. This also happens for a duplicate, because the earlier attempt may have stopped after
+//!    step 1. Each partition deduplicates its own part.
+//!
+//! Deduplication works on whole parts, so every attempt must send a partition the same events. The body is the same, but the clock and
+//! the retention may have changed. [`limits_to_store`], [`limits_for_retry`] and [`announce_to_all_partitions`] handle these cases.
+//!
+//! These invariants are asserted:
+//!
+//! - The home partition has decided on the sequence before any other part is sent.
+//! - An attempt sends each partition at most one part.
+//! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
@@ -10,102 +26,151 @@ use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
-use hourmark_model::domain::{DedupResult, Identity, ProducerId, Sequence, TimeLimits};
+use hourmark_model::domain::{DedupResult, Expiry, Identity, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::Part;
-use hourmark_readers::Reason;
+use hourmark_readers::{Reason, Rejections};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Sends the parts of one request to their partitions.
+/// The delivery of one request.
 pub(super) struct Delivery<'a> {
     pub(super) intake: &'a Intake,
+    /// When the request fails if a part is not durable yet.
     pub(super) deadline: Instant,
+    /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,
 }
 
+/// A request whose sequence the home partition has accepted, now or in an earlier attempt.
+struct HomeDecision {
+    home: PartitionId,
+    /// The identity as the home partition has stored it.
+    identity: Identity,
+    /// The receipt for the home partition's part.
+    receipt: Receipt,
+    /// The parts for the other partitions.
+    remaining: Request,
+    /// The number of events in all parts, including that of the home partition.
+    events_total: u64,
+}
+
 impl Delivery<'_> {
-    pub(super) async fn check(&self, request: &Request) -> Result<(), Denied> {
-        authorization::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+    /// Delivers a request without an identity. If the client sends it again, its events count again.
+    pub(super) async fn deliver_anonymous(&self, body: Body, limits: TimeLimits) -> Result<Receipt, Error> {
+        let is_strict = body.is_strict;
+        let (mut request, _) = self.intake.read(body, limits, self.intake.shared.append.slots()).await?;
+        if is_strict {
+            self.reject_unless_all_valid(&mut request)?;
+        }
+        self.authorize(&request).await?;
+
+        let events_total = request.event_count();
+        let receipt = self.send_parts(request, None, Receipt::default()).await?;
+        receipt.assert_accounts_for(events_total);
+        Ok(receipt)
     }
 
-    /// For a strict request. The scope comes first, so that mending its lines is not asked of a key that may not send them.
-    pub(super) fn refuse_unless_whole(&self, request: &mut Request) -> Result<bool, Denied> {
-        authorization::check_scope(request, self.permit.allowance())?;
-        Ok(request.refuse_unless_whole())
-    }
-
+    /// Delivers a request with an identity: first to the home partition, then to the others.
     pub(super) async fn deliver_identified(
         &self,
         body: Body,
         limits: TimeLimits,
         producer: (ProducerId, Sequence),
     ) -> Result<Receipt, Error> {
-        let (request, identity, receipt) = self.send_to_home(body, limits, producer).await?;
-        self.deliver(request, Some(identity), receipt).await
+        let decision = match self.send_to_home(body, limits, producer).await? {
+            ControlFlow::Continue(decision) => decision,
+            ControlFlow::Break(rejections) => return Ok(Receipt { rejections, ..Receipt::default() }),
+        };
+        let HomeDecision { home, identity, receipt, remaining, events_total } = decision;
+        assert!(
+            remaining.partitions.iter().all(|part| part.partition != home),
+            "the home partition {home:?} must have decided on its part before the other parts are sent"
+        );
+        let receipt = self.send_parts(remaining, Some(identity), receipt).await?;
+        receipt.assert_accounts_for(events_total);
+        Ok(receipt)
     }
 
-    /// Reads a request and sends the home partition its part. Returns the parts for the other partitions, the identity that they are
-    /// sent with, and the receipt so far.
+    /// Parses a request, sends the home partition its part, and waits for the decision on the sequence.
+    ///
+    /// Returns `Break` for a strict request with invalid lines. No partition sees such a request, so the client can reuse its sequence for
+    /// the fixed body.
     async fn send_to_home(
         &self,
         body: Body,
         limits: TimeLimits,
         (producer, sequence): (ProducerId, Sequence),
-    ) -> Result<(Request, Identity, Receipt), Error> {
+    ) -> Result<ControlFlow<Rejections, HomeDecision>, Error> {
         let slots = self.intake.shared.append.slots();
         let home = slots[usize::from(producer.slot())];
         let expiry = self.intake.shared.append.expiry();
+
         let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
-        let mut identity = Identity { producer, sequence, body_hash, limits };
-        if body.is_strict && self.refuse_unless_whole(&mut request)? {
-            // No partition hears of it, so the sequence is free for the mended body.
-            return Ok((request, identity, Receipt::default()));
+        if body.is_strict && self.reject_unless_all_valid(&mut request)? {
+            assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
+            return Ok(ControlFlow::Break(request.rejections));
         }
-        self.check(&request).await?;
-        if let Some(expiry) = expiry.as_ref().filter(|_| request.rejections.count > 0) {
-            let kept_from = request.oldest().unwrap_or(limits.latest).min(expiry.all_kept_from());
-            identity.limits.earliest = limits.earliest.max(kept_from);
-        }
-        let part = request.take(home);
-        let mut events = part.events;
-        let outcome = self.send(part, Some(identity.clone())).await?;
-        if let DedupResult::Duplicate { limits: first, .. } = outcome.verdict
-            && first != identity.limits
+        self.authorize(&request).await?;
+
+        let stored_limits = limits_to_store(&request, limits, expiry.as_deref());
+        let mut identity = Identity { producer, sequence, body_hash, limits: stored_limits };
+        let mut events_total = request.event_count();
+        let home_part = request.take(home);
+        let mut home_events = home_part.events;
+        let outcome = self.send(home_part, Some(identity.clone())).await?;
+
+        // A retry must have the same events as the first attempt in all partitions. If that attempt had other time limits, the body is
+        // parsed again. The home partition has its events already, so its new part is only counted for the receipt.
+        if let DedupResult::Duplicate { limits: first_limits, .. } = outcome.result
+            && first_limits != stored_limits
         {
-            // A retry must consist of the same events as the first attempt, in all partitions.
-            // Lines that are still expired are left to the retention, so that they get its code again.
-            let is_longer_now = identity.limits.earliest < first.earliest;
-            let earliest = if is_longer_now { first.earliest } else { first.earliest.min(limits.earliest) };
-            (request, _) = self.intake.read(body, TimeLimits { earliest, ..first }, slots.clone()).await?;
-            authorization::check_scope(&request, self.permit.allowance())?;
-            identity.limits = first;
-            events = request.take(home).events;
+            let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
+            let (reparsed, reparsed_hash) = self.intake.read(body, retry_limits, slots.clone()).await?;
+            assert_eq!(reparsed_hash, body_hash, "the hash of a body must not depend on the time limits");
+            // Other limits may let in events of other apps. The quota was charged already.
+            authorization::check_scope(&reparsed, self.permit.allowance())?;
+            request = reparsed;
+            identity.limits = first_limits;
+            events_total = request.event_count();
+            home_events = request.take(home).events;
         }
-        if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
-            // Under a longer retention a retry has events for partitions that get none now. They must know the sequence by then, or they
-            // would count lines that the client was told to send anew.
-            request.include(slots.iter().copied().filter(|partition| *partition != home).collect());
-        }
+
         let mut receipt = Receipt::default();
-        receipt.add(home, events, outcome)?;
-        Ok((request, identity, receipt))
+        receipt.add(home, home_events, outcome)?;
+        assert!(
+            matches!(outcome.result, DedupResult::Accepted | DedupResult::Duplicate { .. }),
+            "the request must end here, because the home partition has decided {:?}",
+            outcome.result
+        );
+
+        if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
+            announce_to_all_partitions(&mut request, &slots, home);
+        }
+        Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
     }
 
-    /// Sends each partition its part, and adds the outcomes to `receipt`.
-    pub(super) async fn deliver(
+    /// Sends all parts of `request` concurrently, and adds their outcomes to `receipt`.
+    async fn send_parts(
         &self,
         request: Request,
         identity: Option<Identity>,
         mut receipt: Receipt,
     ) -> Result<Receipt, Error> {
+        // A partition would treat a second part with the same identity as a duplicate, and drop its events.
+        assert!(
+            request.partitions.is_sorted_by(|part, next| part.partition < next.partition),
+            "each partition must get at most one part: {:?}",
+            request.partitions.iter().map(|part| part.partition).collect::<Vec<_>>()
+        );
         receipt.rejections = request.rejections;
-        let parts = request.partitions.into_iter().map(|part| {
-            let (partition, events) = (part.partition, part.events);
+        let sends = request.partitions.into_iter().map(|part| {
+            let PartitionEvents { partition, events, .. } = part;
             self.send(part, identity.clone()).map_ok(move |outcome| (partition, events, outcome))
         });
-        for (partition, events, outcome) in try_join_all(parts).await? {
+        for (partition, events, outcome) in try_join_all(sends).await? {
             receipt.add(partition, events, outcome).map_err(|error| match error {
-                // The home partition has accepted the sequence already.
+                // These two errors promise that this attempt stored nothing, but the home partition has accepted its part.
                 Error::SequenceExpired | Error::SequenceReused if identity.is_some() => Error::PartlyRefused,
                 error => error,
             })?;
@@ -113,6 +178,20 @@ impl Delivery<'_> {
         Ok(receipt)
     }
 
+    /// Checks the request against its key's scope and quotas and the cluster's limit of apps, and charges the quotas.
+    async fn authorize(&self, request: &Request) -> Result<(), Denied> {
+        authorization::check(request, self.permit.allowance(), self.intake.shared.append.known_apps()).await
+    }
+
+    /// Removes all events of a strict request if one of its lines is invalid, and returns whether that was the case.
+    ///
+    /// The scope is checked first, so that a client is not told to fix lines that its key may not send anyway.
+    fn reject_unless_all_valid(&self, request: &mut Request) -> Result<bool, Denied> {
+        authorization::check_scope(request, self.permit.allowance())?;
+        Ok(request.refuse_unless_whole())
+    }
+
+    /// Hands one part to the batcher of its partition.
     fn send(
         &self,
         part: PartitionEvents,
@@ -124,10 +203,56 @@ impl Delivery<'_> {
     }
 }
 
+/// Returns the time limits that the home partition stores for retries. `clock_limits`: those that `request` was parsed with.
+///
+/// If the retention has rejected lines and is extended before a retry, the retry would have more events than this attempt. So the lower
+/// limit is raised as far as possible: up to the oldest accepted event, but not beyond the time from which all apps are retained.
+fn limits_to_store(request: &Request, clock_limits: TimeLimits, expiry: Option<&Expiry>) -> TimeLimits {
+    let Some(expiry) = expiry else { return clock_limits };
+    if request.rejections.count == 0 {
+        return clock_limits;
+    }
+    let oldest_accepted = request.oldest().unwrap_or(clock_limits.latest);
+    let kept_from = oldest_accepted.min(expiry.all_kept_from());
+    TimeLimits { earliest: clock_limits.earliest.max(kept_from), ..clock_limits }
+}
+
+/// Returns the time limits with which a retry is parsed again.
+///
+/// `first`: what the first attempt stored. `clock_limits`: what this node's clock allows now. `proposed`: what this attempt would have
+/// stored if it had been the first.
+fn limits_for_retry(first: TimeLimits, clock_limits: TimeLimits, proposed: TimeLimits) -> TimeLimits {
+    let accepts_older_events_now = proposed.earliest < first.earliest;
+    if accepts_older_events_now {
+        return first;
+    }
+    // Lines that are still expired are left to the retention check, so that they get the error code `expired` again.
+    TimeLimits { earliest: first.earliest.min(clock_limits.earliest), ..first }
+}
+
+/// Gives every partition except `home` a part, even an empty one, so that all of them record the sequence.
+///
+/// This is for requests with expired lines. After the retention is extended, a retry may have events for partitions that get none now.
+/// Unless those know the sequence, they would count lines that the client was told to send in a new request.
+fn announce_to_all_partitions(request: &mut Request, slots: &[PartitionId], home: PartitionId) {
+    let others = slots.iter().copied().filter(|partition| *partition != home);
+    request.include(others.collect());
+}
+
 impl Receipt {
-    /// Adds the outcome of a part with this many events.
+    /// Asserts that each of the request's events is reported exactly once.
+    fn assert_accounts_for(&self, events_total: u64) {
+        let Receipt { accepted, duplicate, .. } = self;
+        assert_eq!(
+            accepted + duplicate,
+            events_total,
+            "the receipt must report each event once, but has {accepted} accepted and {duplicate} duplicate"
+        );
+    }
+
+    /// Adds the outcome of a part with this many events. Fails if the partition has rejected the part.
     fn add(&mut self, partition: PartitionId, events: u32, outcome: Outcome) -> Result<(), Error> {
-        match outcome.verdict {
+        match outcome.result {
             DedupResult::Accepted => self.accepted += u64::from(events),
             DedupResult::Duplicate { .. } => self.duplicate += u64::from(events),
             DedupResult::Reused => return Err(Error::SequenceReused),
