@@ -29,7 +29,9 @@ mod tests;
 pub mod text;
 
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
-pub use detect::{DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines};
+pub use detect::{
+    DetectError, HEAD_BYTES, Plan, Records, has_own_names, recognise, recognise_lines, recognise_parquet_rows,
+};
 pub use expired::Expired;
 pub use layout::{Encoded, Layout};
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};

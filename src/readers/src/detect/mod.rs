@@ -8,9 +8,8 @@ use super::layout::{Layout, Shape, lines};
 use super::mapping::Mapping;
 use crate::Reason;
 use crate::cells::record::{VALUE, shown};
-use crate::detect::unsupported as stranger;
 use crate::formats::objects::Objects;
-use crate::formats::table::HEADER_LINES_MAX;
+use crate::formats::table::{CSV_NAME, HEADER_LINES_MAX};
 use crate::formats::{access_log, gatling, jmeter_xml, objects, otlp, table};
 use crate::ndjson::exact_line;
 use crate::stages::encoding::{CarriageReturns, Utf16, text};
@@ -32,6 +31,8 @@ const SAMPLED_MAX: usize = 5000;
 
 /// So many usual lines are refused one by one even if none is an event: that is no flood, and says more than one message.
 const FEW: usize = 20;
+
+const PARQUET_NAME: &str = "Parquet";
 
 /// Why an input is not read: what it seems to be, and what to do.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -129,12 +130,18 @@ impl Plan {
 
     /// What is recognised, in words; `None` for the usual lines.
     pub fn describe(&self) -> Option<String> {
-        let in_utf16 = if matches!(self.steps.first(), Some(Step::Utf16(_))) { " in UTF-16" } else { "" };
-        let name = if self.name.is_empty() { "NDJSON" } else { &self.name };
+        let title = self.title(&self.name);
         match self.layout.describe() {
-            Some(fields) => Some(format!("{name}{in_utf16}: {fields}")),
-            None => (!self.steps.is_empty()).then(|| format!("{name}{in_utf16}")),
+            Some(fields) => Some(format!("{title}: {fields}")),
+            None => (!self.steps.is_empty()).then_some(title),
         }
+    }
+
+    /// The `name` of the format, followed by the encoding unless that is UTF-8.
+    fn title(&self, name: &str) -> String {
+        let name = if name.is_empty() { "NDJSON" } else { name };
+        let in_utf16 = if matches!(self.steps.first(), Some(Step::Utf16(_))) { " in UTF-16" } else { "" };
+        format!("{name}{in_utf16}")
     }
 }
 
@@ -146,24 +153,42 @@ struct Head<'a> {
     is_whole: bool,
     steps: Vec<Step>,
     mapping: &'a Mapping,
+    origin: Origin,
+}
+
+/// Where the bytes of a [`Head`] come from.
+#[derive(Clone, Copy)]
+enum Origin {
+    /// They are the user's input.
+    Input,
+    /// They are the rows of a Parquet file, printed as CSV.
+    ParquetRows,
+}
+
+impl Origin {
+    /// The name that error messages use for a detected format.
+    fn name_in_errors(self, format: &str) -> &str {
+        match (self, format) {
+            (Origin::ParquetRows, CSV_NAME) => PARQUET_NAME,
+            _ => format,
+        }
+    }
 }
 
 /// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
 pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    if gatling::is_binary(head) {
-        return Head::new(head, is_whole, mapping).after(Step::GatlingRecords)?.objects("Gatling");
-    }
-    if let Some(what) = stranger::by_magic(head) {
-        return Err(DetectError::new(what));
-    }
-    let mut head = Head::new(head, is_whole, mapping).decoded()?;
-    if CarriageReturns::end_lines_of(&head.bytes) {
-        head = head.after(Step::CarriageReturns)?;
-    }
-    head.text().map_err(|unread| match stranger::by_words(&head.bytes) {
-        Some(what) if unread.plan.is_none() => DetectError::new(what),
-        _ => unread,
-    })
+    Head::new(head, is_whole, mapping).recognise()
+}
+
+/// Like [`recognise`] for the rows of a Parquet file that the caller has printed as CSV. The plan and the messages name Parquet.
+pub fn recognise_parquet_rows(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
+    let head = Head { origin: Origin::ParquetRows, ..Head::new(head, is_whole, mapping) };
+    let mut plan = head.recognise()?;
+    plan.name = match plan.name.as_str() {
+        CSV_NAME => PARQUET_NAME.to_owned(),
+        tool => format!("{tool} in {PARQUET_NAME}"),
+    };
+    Ok(plan)
 }
 
 /// Like [`recognise`] for an input that is declared to be NDJSON: each line is judged alone, and has the usual names unless the mapping
@@ -193,7 +218,25 @@ pub fn has_own_names(line: &[u8]) -> bool {
 impl<'a> Head<'a> {
     fn new(bytes: &'a [u8], is_whole: bool, mapping: &'a Mapping) -> Head<'a> {
         let is_whole = is_whole && bytes.len() <= HEAD_BYTES;
-        Head { bytes: Cow::Borrowed(&bytes[..bytes.len().min(HEAD_BYTES)]), is_whole, steps: Vec::new(), mapping }
+        let bytes = Cow::Borrowed(&bytes[..bytes.len().min(HEAD_BYTES)]);
+        Head { bytes, is_whole, steps: Vec::new(), mapping, origin: Origin::Input }
+    }
+
+    fn recognise(self) -> Result<Plan, DetectError> {
+        if gatling::is_binary(&self.bytes) {
+            return self.after(Step::GatlingRecords)?.objects("Gatling");
+        }
+        if let Some(what) = unsupported::by_magic(&self.bytes) {
+            return Err(DetectError::new(what));
+        }
+        let mut head = self.decoded()?;
+        if CarriageReturns::end_lines_of(&head.bytes) {
+            head = head.after(Step::CarriageReturns)?;
+        }
+        head.text().map_err(|error| match unsupported::by_words(&head.bytes) {
+            Some(what) if error.plan.is_none() => DetectError::new(what),
+            _ => error,
+        })
     }
 
     fn after(&self, step: Step) -> Result<Head<'a>, DetectError> {
@@ -238,7 +281,7 @@ impl<'a> Head<'a> {
             [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[' | b']', ..] | []) => {
                 self.after(Step::JsonValues { opens_envelopes: false })?.objects("a JSON array")
             }
-            _ if sample.is_empty() && stranger::by_words(&self.bytes).is_none() => Ok(self.usual("")),
+            _ if sample.is_empty() && unsupported::by_words(&self.bytes).is_none() => Ok(self.usual("")),
             _ => self.words(&sample),
         }
     }
@@ -346,7 +389,7 @@ impl<'a> Head<'a> {
                 let name = table.name();
                 return self.mapped(Shape::Table(table), &choice, name);
             }
-            Some(Err(unclear)) => Some(unclear),
+            Some(Err((name, why))) => Some((self.origin.name_in_errors(name), why)),
             None => None,
         };
         let log = match access_log::recognise(sample, self.mapping) {
@@ -401,8 +444,12 @@ impl<'a> Head<'a> {
         let Some(&(line, reason)) = encoded.rejections.listed.first().filter(|_| !plan.has_event) else {
             return Ok(plan);
         };
-        let (what, why) = (plan.describe().unwrap_or("NDJSON".to_owned()), encoded.rejections.message(line, reason));
-        let what = what.split_once(": ").map_or(what.clone(), |(name, fields)| format!("{name} ({fields})"));
+        let title = plan.title(self.origin.name_in_errors(&plan.name));
+        let what = match plan.layout.describe() {
+            Some(fields) => format!("{title} ({fields})"),
+            None => title,
+        };
+        let why = encoded.rejections.message(line, reason);
         let message = format!("it seems to be {what}, but none of its first lines is an event. Line {line}: {why}");
         Err(DetectError { message, plan: Some(Box::new(plan)) })
     }

@@ -14,6 +14,9 @@ use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
 
+/// The name of a table whose cells are separated by commas.
+pub const CSV_NAME: &str = "CSV";
+
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 /// Lines in which the header is looked for.
@@ -223,7 +226,7 @@ impl Table {
     pub fn name(&self) -> &'static str {
         match self.separator {
             _ if self.is_w3c => "a W3C log",
-            b',' => "CSV",
+            b',' => CSV_NAME,
             b'\t' => "TSV",
             b';' => "CSV with semicolons",
             _ => "CSV with bars",

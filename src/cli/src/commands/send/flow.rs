@@ -8,7 +8,7 @@ use super::pipe::Stop;
 use super::report::Report;
 use super::sender::Sender;
 use crate::body_format::BodyFormat;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::failure::{Exit, Failure};
 use crate::process::quoted;
 use crate::signals::Signals;
 use futures::future::BoxFuture;
@@ -20,9 +20,23 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 /// What a refused sequence means if the producer comes from the file's content.
-pub const SENT_BEFORE: &str = "\nThis file was sent before, at least in part, and is not counted twice. To complete a run that failed, \
+const SENT_BEFORE: &str = "\nThis file was sent before, at least in part, and is not counted twice. To complete a run that failed, \
     repeat its --format, --body-bytes and the flags for its fields. --again counts all of it once more: first take back what has \
     counted, with `hourmark erase --file`";
+
+/// Why an input was not sent completely.
+pub enum Abort {
+    /// The run can be continued with the flags of [`Flow::how_to_continue`].
+    Resumable(Failure),
+    /// The file was sent before in other bodies. Resuming would fail the same way, and the message says what to do instead.
+    SentBefore(Failure),
+}
+
+impl From<Failure> for Abort {
+    fn from(failure: Failure) -> Abort {
+        Abort::Resumable(failure)
+    }
+}
 
 type Lines = Chunker<Box<dyn Read + Send>>;
 
@@ -51,9 +65,17 @@ pub struct Flow<'a> {
 
 impl Flow<'_> {
     /// Reads and sends until the end of the input or the first failure, and then waits for the requests in progress.
-    pub async fn run(&self, input: Input, signals: &mut Signals, ledger: &mut Ledger, report: &mut Report) -> Outcome {
+    pub async fn run(
+        &self,
+        input: Input,
+        signals: &mut Signals,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<(), Abort> {
         let Input { lines, plan, position, .. } = input;
-        let (mut failure, mut in_flight, mut next_piece) = (None, FuturesUnordered::new(), 0);
+        let mut failure: Option<Abort> = None;
+        let mut in_flight = FuturesUnordered::new();
+        let mut next_piece = 0;
         let mut idle = Some(Chunker::new(lines, self.arguments.body_bytes).cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         loop {
@@ -81,7 +103,9 @@ impl Flow<'_> {
                             }
                             idle = Some(chunker);
                         }
-                        Err(error) => { failure.get_or_insert(Failure::io(format!("reading {}", self.name), &error)); }
+                        Err(error) => {
+                            failure.get_or_insert(Failure::io(format!("reading {}", self.name), &error).into());
+                        }
                     }
                 }
                 Some(done) = in_flight.next() => {
@@ -92,18 +116,21 @@ impl Flow<'_> {
                 () = signals.next() => match self.stop.as_ref().filter(|stop| !stop.is_set()) {
                     _ if failure.is_some() => break,
                     Some(stop) => stop.set(),
-                    None if self.stop.is_some() => return Err(Failure::new(Exit::Failed, "interrupted")),
-                    None => failure = Some(Failure::new(Exit::Failed, "interrupted")),
+                    None if self.stop.is_some() => return Err(Failure::new(Exit::Failed, "interrupted").into()),
+                    None => failure = Some(Failure::new(Exit::Failed, "interrupted").into()),
                 }
             }
             if failure.is_some() {
                 reading = None;
             }
         }
-        let stopped = self.stop.as_ref().filter(|stop| stop.is_set());
-        failure
-            .or(stopped.map(|_| Failure::new(Exit::Failed, "interrupted; all whole lines that were read are sent")))
-            .map_or(Ok(()), Err)
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        if self.stop.as_ref().is_some_and(|stop| stop.is_set()) {
+            return Err(Failure::new(Exit::Failed, "interrupted; all whole lines that were read are sent").into());
+        }
+        Ok(())
     }
 
     /// The first events of a file go alone. If the file was sent before in other bodies, they are refused before any other can count.
@@ -165,23 +192,32 @@ impl Flow<'_> {
     }
 
     /// Handles the answer to a body.
-    fn end(&self, Done { piece, body, position, result }: Done, ledger: &mut Ledger, report: &mut Report) -> Outcome {
+    fn end(
+        &self,
+        Done { piece, body, position, result }: Done,
+        ledger: &mut Ledger,
+        report: &mut Report,
+    ) -> Result<(), Abort> {
         let error = match result {
-            Ok(receipt) => return report.answered(piece, &body, receipt, position, ledger),
+            Ok(receipt) => return Ok(report.answered(piece, &body, receipt, position, ledger)?),
             Err(error) => error,
         };
-        let hint = match &error {
-            Error::Refused(refusal) if refusal.code.starts_with("sequence_") && self.is_of_content => SENT_BEFORE,
-            Error::Refused(refusal) if refusal.code.starts_with("sequence_") => {
-                "\nThe producer is known with other bodies; send other input, or in other bodies, as another --producer"
-            }
-            _ => "",
+        let is_sequence_rejected = matches!(&error, Error::Refused(response) if response.code.starts_with("sequence_"));
+        let is_sent_before = is_sequence_rejected && self.is_of_content;
+        let hint = if is_sent_before {
+            SENT_BEFORE
+        } else if is_sequence_rejected {
+            "\nThe producer is known with other bodies; send other input, or in other bodies, as another --producer"
+        } else {
+            ""
         };
         // Not [`Exit::Usage`]: no flag is wrong if a node refuses events.
         let is_unavailable = matches!(error, Error::Unavailable { .. } | Error::Unreachable { .. });
         let exit = if is_unavailable { Exit::Unavailable } else { Exit::Failed };
-        let (first, last) = (body.first_line, body.first_line + body.lines.saturating_sub(1));
-        Err(Failure::new(exit, format!("lines {first} to {last} of {}: {error}{hint}", self.name)))
+        let first = body.first_line;
+        let last = first + body.lines.saturating_sub(1);
+        let failure = Failure::new(exit, format!("lines {first} to {last} of {}: {error}{hint}", self.name));
+        Err(if is_sent_before { Abort::SentBefore(failure) } else { Abort::Resumable(failure) })
     }
 
     /// Says how to continue after a failure without counting anything twice.

@@ -38,7 +38,7 @@ use crate::process::{quoted, tell};
 use crate::signals::Signals;
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
-use flow::{Flow, SENT_BEFORE};
+use flow::{Abort, Flow};
 use hourmark_client::Client;
 use hourmark_model::domain::{ProducerId, format_bytes, parse_bytes};
 use hourmark_readers::ColumnsChange;
@@ -309,8 +309,11 @@ impl Run<'_> {
     }
 
     async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
-        let (arguments, name, file) = (self.arguments, input::name_of(Some(path)), input.length.map(|_| path));
-        let (is_mapped, learned) = (!input.plan.layout.is_usual(), arguments.fields.with_learned(&input.plan.layout));
+        let arguments = self.arguments;
+        let name = input::name_of(Some(path));
+        let file = input.length.map(|_| path);
+        let is_mapped = !input.plan.layout.is_usual();
+        let learned = arguments.fields.with_learned(&input.plan.layout);
         if is_mapped && arguments.body_bytes > encode::LINES_BYTES_MAX {
             let max = format_bytes(encode::LINES_BYTES_MAX);
             return Err(Failure::new(
@@ -326,7 +329,8 @@ impl Run<'_> {
         let is_of_content = of_content.is_some();
         let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
         self.producer = named.or(of_content).unwrap_or_else(new_producer);
-        let (sender, mut ledger) = (arguments.sender(self.client, self.producer.clone()), Ledger::default());
+        let sender = arguments.sender(self.client, self.producer.clone());
+        let mut ledger = Ledger::default();
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
         let flow = Flow { sender: &sender, arguments, name: &name, is_of_content, stop };
@@ -334,9 +338,13 @@ impl Run<'_> {
         let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
         self.all.add(&ledger);
         self.report.refused(&ledger.remaining())?;
-        if let Err(failure) = outcome {
-            self.advice.extend((!failure.message.ends_with(SENT_BEFORE)).then(|| flow.how_to_continue(&ledger)));
-            return Err(failure);
+        match outcome {
+            Ok(()) => {}
+            Err(Abort::SentBefore(failure)) => return Err(failure),
+            Err(Abort::Resumable(failure)) => {
+                self.advice.push(flow.how_to_continue(&ledger));
+                return Err(failure);
+            }
         }
         if arguments.lines.is_some() && ledger.totals == Totals::default() {
             return Err(Failure::new(Exit::Usage, format!("{name} has none of the lines that --lines names")));

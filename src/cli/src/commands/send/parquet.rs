@@ -1,7 +1,7 @@
 //! Reads a Parquet file as the rows of a CSV, so that its columns are chosen and read like those of any table.
 
 use hourmark_model::domain::EventTime;
-use hourmark_readers::{DetectError, HEAD_BYTES, Mapping, Plan, recognise};
+use hourmark_readers::{DetectError, HEAD_BYTES, Mapping, Plan, recognise_parquet_rows};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::DataType;
@@ -63,13 +63,7 @@ impl Rows {
     pub fn recognise(mut self, mapping: &Mapping) -> io::Result<(Rows, Result<Plan, DetectError>)> {
         let mut head = Vec::new();
         (&mut self).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-        let recognised = match recognise(&head, head.len() < HEAD_BYTES, mapping) {
-            Ok(mut plan) => {
-                plan.name = if plan.name == "CSV" { "Parquet".to_owned() } else { format!("{} in Parquet", plan.name) };
-                Ok(plan)
-            }
-            Err(unread) => Err(DetectError { message: unread.message.replacen("be CSV", "be Parquet", 1), ..unread }),
-        };
+        let recognised = recognise_parquet_rows(&head, head.len() < HEAD_BYTES, mapping);
         let rows = Rows::of(self.file, |column| recognised.as_ref().ok().is_none_or(|plan| plan.layout.uses(column)));
         Ok((rows, recognised))
     }
