@@ -239,7 +239,7 @@ impl Mapped {
             let added = rules.read(&cells, &mut last_day).and_then(|(time, value)| {
                 if value >= AMBIGUOUS_MIN || !sink.add_known(app, time, value) {
                     let app = self.app(app, &mut rejections)?;
-                    rejections.error(&app, value);
+                    rejections.warn_if_implausible(&app, value);
                     sink.add(number, &app, time, value);
                 }
                 Ok(())

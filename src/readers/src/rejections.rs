@@ -9,7 +9,7 @@ use hourmark_model::domain::{AppId, ResponseTime};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Refused lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
+/// Rejected lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
 /// Lines that are read once more, to say where they are not JSON, or what is wrong with their time.
@@ -18,7 +18,7 @@ const EXPLAINED_MAX: usize = 100;
 /// Pairs of app and reason that are counted apart in one request.
 const TALLIES_MAX: usize = 100;
 
-/// The lines that were refused, and doubts about the others.
+/// The lines that were rejected, and warnings about the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rejections {
     /// How many.
@@ -29,23 +29,23 @@ pub struct Rejections {
     pub explained: Vec<(u64, String)>,
     /// How many each app has for each reason. The app is empty where it is not known, or there are too many.
     pub tallies: BTreeMap<(String, Reason), u64>,
-    /// What may be wrong with events that were taken, once for each kind. The kind stands before the first colon.
+    /// What may be wrong with events that were accepted, once for each kind. The kind stands before the first colon.
     pub warnings: Vec<String>,
 }
 
 impl Rejections {
-    /// Whether a line may have been refused for this reason: it is listed so, or not all are listed.
+    /// Whether a line may have been rejected for this reason: it is listed so, or not all are listed.
     pub fn may_have(&self, reason: Reason) -> bool {
         self.count > self.listed.len() as u64 || self.listed.iter().any(|(_, listed)| *listed == reason)
     }
 
-    /// Why a listed line was refused, in words.
+    /// Why a listed line was rejected, in words.
     pub fn message(&self, line: u64, reason: Reason) -> String {
         let explained = self.explained.binary_search_by_key(&line, |(explained, _)| *explained);
         explained.map_or_else(|_| reason.to_string(), |place| self.explained[place].1.clone())
     }
 
-    /// Says of the line that was added last where its `text` is not JSON, if that is why it was refused. `what` the text is.
+    /// Says of the line that was added last where its `text` is not JSON, if that is why it was rejected. `what` the text is.
     pub fn explain(&mut self, what: impl fmt::Display, text: &[u8]) {
         if let Some((line, Reason::InvalidJson | Reason::InvalidUtf8)) = self.listed.last()
             && self.count == self.listed.len() as u64
@@ -56,7 +56,7 @@ impl Rejections {
         }
     }
 
-    /// Adds a refused line of an app.
+    /// Adds a rejected line of an app.
     pub fn add(&mut self, line: u64, reason: Reason, app: &str) {
         self.count += 1;
         if self.listed.len() < REJECTIONS_LISTED_MAX {
@@ -69,7 +69,7 @@ impl Rejections {
         *self.tallies.entry(key).or_default() += 1;
     }
 
-    /// Adds a refused line with a message of its own.
+    /// Adds a rejected line with a message of its own.
     pub fn add_explained(&mut self, line: u64, reason: Reason, app: &str, message: String) {
         self.add(line, reason, app);
         if self.count == self.listed.len() as u64 {
@@ -77,7 +77,7 @@ impl Rejections {
         }
     }
 
-    /// Adds a usual line that was refused, and reads its `text` for the app and the cause. `what` the text is.
+    /// Adds a line of the native format that was rejected, and reads its `text` for the app and the cause. `what` the text is.
     #[cold]
     pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
         let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
@@ -98,10 +98,16 @@ impl Rejections {
 
     /// Warns if the response time of an event is more likely in another unit.
     #[inline]
-    pub fn error(&mut self, app: &str, value: ResponseTime) {
+    pub fn warn_if_implausible(&mut self, app: &str, value: ResponseTime) {
         if value >= AMBIGUOUS_MIN {
             self.warn_of_days(app, value);
         }
+    }
+
+    /// The released name of [`Rejections::warn_if_implausible`].
+    #[inline]
+    pub fn doubt(&mut self, app: &str, value: ResponseTime) {
+        self.warn_if_implausible(app, value);
     }
 
     #[cold]

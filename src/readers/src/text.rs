@@ -123,7 +123,7 @@ fn add(
             rejections.add(number, Reason::Expired, &event.app_id);
         }
         Some(event) => {
-            rejections.error(&event.app_id, event.response_time);
+            rejections.warn_if_implausible(&event.app_id, event.response_time);
             builder.add(&event.app_id, event.time, event.response_time);
         }
         None => {}
