@@ -5,7 +5,7 @@ use hourmark_client::{Client, Error};
 use std::time::Duration;
 
 /// Asks any of the client's servers, for up to `timeout`.
-pub async fn ask(client: &Client, timeout: Duration) -> Result<ClusterView, Error> {
+pub async fn fetch(client: &Client, timeout: Duration) -> Result<ClusterView, Error> {
     client.ask("/v1/cluster", timeout).await
 }
 

@@ -24,7 +24,7 @@ pub struct Confirmation {
 
 impl Confirmation {
     /// Fails unless the user agrees that this goes.
-    pub fn ask(&self, found: &EraseResponse) -> Outcome {
+    pub fn prompt(&self, found: &EraseResponse) -> Outcome {
         if self.yes {
             return Ok(());
         }

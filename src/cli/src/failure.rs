@@ -69,23 +69,23 @@ impl From<client::Error> for Failure {
             client::Error::Address { .. } => {
                 Failure::new(Exit::Usage, format!("{error} (given by --server or HOURMARK_SERVER)"))
             }
-            client::Error::Refused(refusal) => match (refusal.status, refusal.code.as_str()) {
+            client::Error::Refused(response) => match (response.status, response.code.as_str()) {
                 (404, "unknown_app" | "no_events" | "unknown_node" | "no_such_key") => {
-                    Failure::new(Exit::NotFound, refusal.detail.clone())
+                    Failure::new(Exit::NotFound, response.detail.clone())
                 }
                 (404, "not_found") => {
                     Failure::new(Exit::Failed, format!("{error}\nIs that node older than this program?"))
                 }
                 (401, "key_required") => Failure::new(
                     Exit::Usage,
-                    format!("{} needs a key: give it in HOURMARK_KEY or --key", refusal.server),
+                    format!("{} needs a key: give it in HOURMARK_KEY or --key", response.server),
                 ),
                 (400, "tls_required")
                 | (401, "unknown_key" | "key_expired")
                 | (403, "not_allowed" | "app_not_allowed") => {
-                    Failure::new(Exit::Usage, format!("{}: {}", refusal.server, refusal.detail))
+                    Failure::new(Exit::Usage, format!("{}: {}", response.server, response.detail))
                 }
-                (400, code) if code != "http_400" => Failure::new(Exit::Usage, refusal.detail.clone()),
+                (400, code) if code != "http_400" => Failure::new(Exit::Usage, response.detail.clone()),
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },
             client::Error::Unavailable { was_reached, .. } => {

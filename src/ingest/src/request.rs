@@ -103,11 +103,11 @@ impl Request {
         let partition_of = |app_id: &str| slots[usize::from(slot_of(app_id))].0;
         let (batches, rejections) = match format {
             Format::Lines => {
-                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_lines(body);
+                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_lines(body);
                 (builder.finish_by(partition_of), rejections)
             }
             Format::Json => {
-                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_json(body);
+                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_json(body);
                 (builder.finish_by(partition_of), rejections)
             }
             Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
@@ -128,7 +128,7 @@ impl Request {
 type Batches = Vec<(u16, u32, Bytes)>;
 
 /// The result for a body that is refused as a whole.
-fn refused(reason: Reason) -> (Batches, Rejections) {
+fn rejected(reason: Reason) -> (Batches, Rejections) {
     let mut rejections = Rejections::default();
     rejections.add(1, reason, "");
     (Vec::new(), rejections)
@@ -144,23 +144,23 @@ fn read_batch(
     if body.is_empty() {
         return (Vec::new(), Rejections::default());
     }
-    let Ok(batch) = Batch::decode(body) else { return refused(Reason::InvalidBatch) };
+    let Ok(batch) = Batch::decode(body) else { return rejected(Reason::InvalidBatch) };
     if batch.times().all(|time| check_time(&limits, time.0).is_ok() && !expired.may_contain(time)) {
         return (batch.split_by(partition_of, |_, _| true), Rejections::default());
     }
-    let refusal = |app: &str, time: EventTime| {
+    let rejection = |app: &str, time: EventTime| {
         check_time(&limits, time.0).err().or(expired.contains(app.as_bytes(), time).then_some(Reason::Expired))
     };
     let (mut rejections, mut number) = (Rejections::default(), 0);
     batch.for_each_app(|app, events| {
         for (time, _) in events {
             number += 1;
-            if let Some(reason) = refusal(app, *time) {
+            if let Some(reason) = rejection(app, *time) {
                 rejections.add(number, reason, app);
             }
         }
     });
-    (batch.split_by(partition_of, |app, time| refusal(app, time).is_none()), rejections)
+    (batch.split_by(partition_of, |app, time| rejection(app, time).is_none()), rejections)
 }
 
 #[cfg(test)]
@@ -200,11 +200,11 @@ mod tests {
         }
         let batch = batch.finish();
         let limits = TimeLimits { latest: EventTime(1200), ..TimeLimits::NONE };
-        for (limits, refused) in [(TimeLimits::NONE, 0), (limits, 99)] {
+        for (limits, rejected) in [(TimeLimits::NONE, 0), (limits, 99)] {
             let of = |body: &[u8], format| Request::read(body, format, limits, &slots(4)).unwrap();
             let (from_text, from_batch) = (of(text.join("\n").as_bytes(), Format::Lines), of(&batch, Format::Batch));
             assert_eq!(from_batch.partitions, from_text.partitions);
-            assert_eq!((from_batch.rejections.count, from_text.rejections.count), (refused, refused));
+            assert_eq!((from_batch.rejections.count, from_text.rejections.count), (rejected, rejected));
         }
         let request = Request::read(&batch, Format::Batch, limits, &slots(4)).unwrap();
         let (number, reason) = request.rejections.listed[0];
@@ -292,8 +292,8 @@ mod tests {
         let lines: Vec<String> = (1..=5000).map(text).collect();
         let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
         assert_eq!(request.event_count(), 4993);
-        let refused: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
-        assert_eq!(request.rejections.listed, refused);
+        let rejected: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
+        assert_eq!(request.rejections.listed, rejected);
     }
 
     #[test]
@@ -308,10 +308,10 @@ mod tests {
     fn a_builder_carries_nothing_over() {
         let (mut builder, limits, slots) = (BatchBuilder::default(), TimeLimits::NONE, slots(4));
         let long: Vec<String> = (0..300).map(|i| line(&format!("long-{i}"), i, i)).collect();
-        let (long, flawed) = (long.join("\n"), format!("[{},", line("a", 0, 1)));
+        let (long, malformed) = (long.join("\n"), format!("[{},", line("a", 0, 1)));
         let short = format!("{}\n{}", line("a", 7, 1), line("long-3", 8, 2));
         for (body, format) in
-            [(&long, Format::Lines), (&short, Format::Lines), (&flawed, Format::Json), (&short, Format::Lines)]
+            [(&long, Format::Lines), (&short, Format::Lines), (&malformed, Format::Json), (&short, Format::Lines)]
         {
             let again = Request::read_with(
                 &mut builder,

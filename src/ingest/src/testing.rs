@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// Refused, nothing written.
-    Refused,
+    Rejected,
     /// Written, but the answer is lost.
     Lost,
     /// Never answered, nothing written.
@@ -161,7 +161,7 @@ impl FakeLog {
             partition.faults.pop_front()
         });
         match fault {
-            Some(Fault::Refused) => return Err(unavailable()),
+            Some(Fault::Rejected) => return Err(unavailable()),
             Some(Fault::TooLarge) => return Err(AppendError::TooLarge),
             Some(Fault::DiskFull) => return Err(AppendError::DiskFull),
             Some(Fault::ClockSkew) => return Err(AppendError::ClockSkew),

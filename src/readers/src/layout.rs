@@ -231,7 +231,7 @@ impl Mapped {
                 Ok(Some(cells)) if self.is_request(&cells) => cells,
                 Ok(_) => continue,
                 Err(row_error) => {
-                    self.refuse(&mut rejections, number, line, b"", row_error);
+                    self.reject(&mut rejections, number, line, b"", row_error);
                     continue;
                 }
             };
@@ -245,7 +245,7 @@ impl Mapped {
                 Ok(())
             });
             if let Err(row_error) = added {
-                self.refuse(&mut rejections, number, line, app, row_error);
+                self.reject(&mut rejections, number, line, app, row_error);
             }
         }
         rejections
@@ -278,7 +278,7 @@ impl Mapped {
     }
 
     #[cold]
-    fn refuse(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
+    fn reject(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
         if !matches!(&self.shape, Shape::Table(table) if table.is_no_row(line)) {
             rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
         }

@@ -12,7 +12,7 @@ use std::io::Read;
 struct Outcome {
     said: String,
     events: Vec<String>,
-    refused: Vec<String>,
+    rejected: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -55,14 +55,14 @@ fn read(input: impl AsRef<[u8]>, options: &str) -> Outcome {
     plan.layout.for_each(&lines, &mut |_, app, time, value| events.push(format!("{app} {time} {}", value.as_ms())));
     let Encoded { events: count, rejections, .. } = plan.layout.encode(&lines);
     assert_eq!(count, events.len() as u64);
-    let refused = rejections
+    let rejected = rejections
         .listed
         .iter()
         .map(|&(line, reason)| format!("{line} {}: {}", reason.code(), rejections.message(line, reason)));
     Outcome {
         said: plan.describe().unwrap_or_default(),
         events,
-        refused: refused.collect(),
+        rejected: rejected.collect(),
         warnings: rejections.warnings,
     }
 }
@@ -70,7 +70,7 @@ fn read(input: impl AsRef<[u8]>, options: &str) -> Outcome {
 /// The events of an input none of whose lines is refused.
 fn events(input: impl AsRef<[u8]>, options: &str) -> Vec<String> {
     let outcome = read(input, options);
-    assert_eq!(outcome.refused, [""; 0], "{}", outcome.said);
+    assert_eq!(outcome.rejected, [""; 0], "{}", outcome.said);
     outcome.events
 }
 
@@ -83,9 +83,9 @@ fn assert_unread(input: impl AsRef<[u8]>, options: &str, parts: &[&str]) {
 }
 
 #[track_caller]
-fn assert_refused(outcome: &Outcome, starts: &[&str]) {
-    let fits = outcome.refused.len() == starts.len()
-        && outcome.refused.iter().zip(starts).all(|(line, start)| line.starts_with(start));
+fn assert_rejected(outcome: &Outcome, starts: &[&str]) {
+    let fits = outcome.rejected.len() == starts.len()
+        && outcome.rejected.iter().zip(starts).all(|(line, start)| line.starts_with(start));
     assert!(fits, "{starts:?}: {outcome:#?}");
 }
 

@@ -43,7 +43,7 @@ impl<'r> TextReader<'r> {
     }
 
     /// Refuses these events, too.
-    pub fn refusing(self, expired: Expired<'r>) -> TextReader<'r> {
+    pub fn rejecting(self, expired: Expired<'r>) -> TextReader<'r> {
         TextReader { expired, ..self }
     }
 
@@ -197,9 +197,9 @@ mod tests {
         let pretty = GOOD.replace(',', ",\n  ");
         let long = format!("\"{}\"", "x".repeat(LINE_BYTES_MAX));
         let body = format!("\n[ {GOOD},\n{pretty} , 17,[{GOOD}],{long},{{}}]\n ");
-        let refused =
+        let rejected =
             [Reason::NotAnObject, Reason::NotAnObject, Reason::LineTooLong, Reason::MissingField(Field::AppId)];
-        assert_eq!(json(&body), (2, (3..).zip(refused).collect()));
+        assert_eq!(json(&body), (2, (3..).zip(rejected).collect()));
         for empty in ["", " \n", "[]", " [ ] "] {
             assert_eq!(json(empty), (0, vec![]), "{empty:?}");
         }
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_flaw_in_an_array_spoils_all_of_it() {
-        for (flawed, element) in [
+        for (malformed, element) in [
             (format!("[{GOOD},]"), 2),
             (format!("[{GOOD}"), 2),
             (format!("[{GOOD},17,NaN]"), 3),
@@ -215,7 +215,7 @@ mod tests {
             (format!("[{GOOD} {GOOD}]"), 2),
             ("[".repeat(100_000), 1),
         ] {
-            assert_eq!(json(&flawed), (0, vec![(element, Reason::InvalidJson)]));
+            assert_eq!(json(&malformed), (0, vec![(element, Reason::InvalidJson)]));
         }
         assert_eq!(json(b"[\"\xff\"]"), (0, vec![(1, Reason::InvalidUtf8)]));
     }

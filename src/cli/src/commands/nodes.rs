@@ -62,7 +62,7 @@ pub struct RemoveArguments {
 /// Drains a node and prints how many partitions it still holds.
 pub async fn drain(arguments: &DrainArguments) -> Outcome {
     let client = arguments.connection.client()?;
-    let view = cluster_view::ask(&client, ANSWER_TIMEOUT).await?;
+    let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
     let node = find(&view, &arguments.node)?;
     let method = if arguments.undo { Method::Delete } else { Method::Put };
     let _: NodeChange = client.change(method, &format!("/v1/nodes/{}/drain", node.id), ANSWER_TIMEOUT).await?;
@@ -76,7 +76,7 @@ pub async fn drain(arguments: &DrainArguments) -> Outcome {
 /// Removes a node.
 pub async fn remove(arguments: &RemoveArguments) -> Outcome {
     let client = arguments.connection.client()?;
-    let view = cluster_view::ask(&client, ANSWER_TIMEOUT).await?;
+    let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
     let node = find(&view, &arguments.node)?;
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
     let _: NodeChange = client.change(Method::Delete, &path, ANSWER_TIMEOUT).await?;
@@ -88,7 +88,7 @@ async fn wait_until_empty(client: &Client, node: &NodeView, timeout: Duration) -
     let give_up = Instant::now() + timeout;
     let mut printed = None;
     loop {
-        let view = cluster_view::ask(client, ANSWER_TIMEOUT).await?;
+        let view = cluster_view::fetch(client, ANSWER_TIMEOUT).await?;
         let held = held(&view, node.id);
         if held == 0 {
             tell(format_args!("node {} ({}) holds nothing any more: hourmark remove {}", node.id, node.name, node.id));

@@ -68,7 +68,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     if !confirmation.yes && !confirmation.dry_run {
         let expired = put(true).await?.expired;
         if expired.events > 0 {
-            confirmation.ask(&expired)?;
+            confirmation.prompt(&expired)?;
         }
     }
     let change = put(confirmation.dry_run).await?;

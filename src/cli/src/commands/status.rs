@@ -39,7 +39,7 @@ pub struct Arguments {
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
-    let view = cluster_view::ask(&client, arguments.timeout).await?;
+    let view = cluster_view::fetch(&client, arguments.timeout).await?;
     let format = arguments.output.format();
     let own_views = own_views(&client, &view).await;
     let status = Status::new(&view, &own_views);
@@ -65,7 +65,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, ClusterView> {
     let views = view.nodes.iter().filter(|node| node.alive).map(|node| async move {
         let client = client.of_node(&node.http_addr, &view.security).ok()?;
-        let own = cluster_view::ask(&client, NODE_TIMEOUT).await.ok()?;
+        let own = cluster_view::fetch(&client, NODE_TIMEOUT).await.ok()?;
         [node.id, 0].contains(&own.node_id).then_some((node.id, own))
     });
     join_all(views).await.into_iter().flatten().collect()

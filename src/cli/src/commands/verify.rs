@@ -75,8 +75,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     let give_up = Instant::now() + arguments.timeout;
     loop {
-        let view = cluster_view::ask(&client, time_left(give_up)).await?;
-        let (replicas, not_compared) = ask_all(&client, &view, give_up).await?;
+        let view = cluster_view::fetch(&client, time_left(give_up)).await?;
+        let (replicas, not_compared) = fetch_digests(&client, &view, give_up).await?;
         let comparison = Comparison { not_compared, ..compare(replicas) };
         if comparison.verdict == Finding::Moving && Instant::now() + POLL_INTERVAL < give_up {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -92,13 +92,13 @@ fn time_left(give_up: Instant) -> Duration {
 
 /// Digests of all nodes' replicas, and the names of nodes that did not answer. Leaves out what a node still has of
 /// partitions that moved away.
-async fn ask_all(
+async fn fetch_digests(
     client: &Client,
     view: &ClusterView,
     give_up: Instant,
 ) -> Result<(Vec<Replica>, Vec<String>), Failure> {
     let holders = view.nodes.iter().filter(|node| view.partitions.iter().any(|known| may_hold(known, node.id)));
-    let answers = holders.map(|node| async move { (node, ask_node(client, view, node, give_up).await) });
+    let answers = holders.map(|node| async move { (node, fetch_digest(client, view, node, give_up).await) });
     let (mut replicas, mut silent) = (Vec::new(), Vec::new());
     for (node, answer) in join_all(answers).await {
         let answer = match answer {
@@ -125,7 +125,7 @@ async fn ask_all(
 }
 
 /// Asks one node. Takes at most half of the time that is left, so that a silent node does not prevent another round.
-async fn ask_node(
+async fn fetch_digest(
     client: &Client,
     view: &ClusterView,
     node: &NodeView,

@@ -143,7 +143,7 @@ async fn an_answer_that_does_not_fit_the_entry_is_no_ack() {
 
 #[tokio::test(start_paused = true)]
 async fn at_the_deadline_the_outcome_is_unknown_and_attempts_end() {
-    let fixture = Fixture::new(&[Fault::Refused; 1000]);
+    let fixture = Fixture::new(&[Fault::Rejected; 1000]);
     let begin = Instant::now();
     assert!(matches!(fixture.send(part(1), 5).await, Err(AppendError::Unavailable(_))));
     assert!(begin.elapsed() <= Duration::from_secs(5));

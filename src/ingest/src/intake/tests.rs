@@ -123,7 +123,7 @@ async fn the_home_partition_is_asked_first_even_without_events_for_it() {
     assert_eq!((part(2).events, part(4).events), (0, 1));
     assert_eq!(part(2).identity, part(4).identity);
 
-    site.log.partition(2, |partition| partition.faults.extend([Fault::Refused; 1000]));
+    site.log.partition(2, |partition| partition.faults.extend([Fault::Rejected; 1000]));
     let appends = site.log.partition(4, |partition| partition.appends.len());
     assert!(matches!(site.send_as(&body, Some((&producer, 2))).await, Err(Error::Append(_))));
     assert_eq!(site.log.partition(4, |partition| partition.appends.len()), appends);
@@ -145,7 +145,7 @@ async fn a_request_sent_again_is_a_duplicate_with_the_same_token() {
 async fn a_second_attempt_fills_in_what_the_first_one_missed() {
     let site = Site::new();
     let producer = producer_at(0);
-    site.log.partition(3, |partition| partition.faults.extend([Fault::Refused; 1000]));
+    site.log.partition(3, |partition| partition.faults.extend([Fault::Rejected; 1000]));
     assert!(matches!(site.send_as(&lines(100), Some((&producer, 1))).await, Err(Error::Append(_))));
     let missing = 100 - site.log.events().len() as u64;
     assert!((1..100).contains(&missing));
@@ -206,7 +206,7 @@ async fn what_a_first_attempt_missed_is_filled_in_with_its_time_limits() {
     let producer = producer_at(0);
     let early: String = (0..50).map(|app| line(&format!("early-{app}"), NOON_MS + 1_800_000)).collect();
     let body = format!("{}{early}", lines(50));
-    log.partition(3, |partition| partition.faults.extend([Fault::Refused; 1000]));
+    log.partition(3, |partition| partition.faults.extend([Fault::Rejected; 1000]));
     let first = Site::ahead(&log, 10).send_as(&body, Some((&producer, 1))).await;
     assert!(matches!(first, Err(Error::Append(_))));
     log.partition(3, |partition| partition.faults.clear());
@@ -274,8 +274,8 @@ async fn a_full_disk_is_told_at_once() {
     let site = Site::new();
     site.log.partition(3, |partition| partition.faults.push_back(Fault::DiskFull));
     let begin = Instant::now();
-    let refused = site.send_as(&lines(100), Some(("p", 1))).await;
-    assert!(matches!(refused, Err(Error::Append(AppendError::DiskFull))), "{refused:?}");
+    let rejected = site.send_as(&lines(100), Some(("p", 1))).await;
+    assert!(matches!(rejected, Err(Error::Append(AppendError::DiskFull))), "{rejected:?}");
     assert_eq!(begin.elapsed(), Duration::ZERO);
     let again = site.send_as(&lines(100), Some(("p", 1))).await.unwrap();
     assert_eq!((again.accepted + again.duplicate, site.log.events().len()), (100, 100));
@@ -285,7 +285,7 @@ async fn a_full_disk_is_told_at_once() {
 async fn partitions_fail_and_recover_on_their_own() {
     let site = Site::new();
     for partition in 0..PARTITIONS {
-        let faults = [Fault::Lost, Fault::Refused, Fault::Hangs].into_iter().cycle().skip(partition.into()).take(4);
+        let faults = [Fault::Lost, Fault::Rejected, Fault::Hangs].into_iter().cycle().skip(partition.into()).take(4);
         site.log.partition(partition, |partition| partition.faults.extend(faults));
     }
     let receipt = site.send(&lines(100)).await.unwrap();
@@ -299,16 +299,16 @@ async fn clock_limits_hold_only_where_they_are_set() {
     let body = [NOON_MS - 3_600_000, NOON_MS - 3_600_001, NOON_MS + 600_000, NOON_MS + 600_001]
         .map(|time_ms| line("a", time_ms))
         .concat();
-    let verdicts = async |future_max, age_max| {
+    let reasons = async |future_max, age_max| {
         let site = Site::with(Settings { future_max, age_max, ..Settings::default() });
         site.send(&body).await.unwrap().rejections.listed
     };
     let hour = Duration::from_secs(3600);
     let (old, early) = ((2, Reason::TimestampOutOfRange), (4, Reason::TimestampInFuture));
-    assert_eq!(verdicts(Settings::default().future_max, Some(hour)).await, [old, early]);
-    assert_eq!(verdicts(Settings::default().future_max, None).await, [early]);
-    assert_eq!(verdicts(None, None).await, []);
-    assert_eq!(verdicts(Some(Duration::MAX), Some(Duration::MAX)).await, []);
+    assert_eq!(reasons(Settings::default().future_max, Some(hour)).await, [old, early]);
+    assert_eq!(reasons(Settings::default().future_max, None).await, [early]);
+    assert_eq!(reasons(None, None).await, []);
+    assert_eq!(reasons(Some(Duration::MAX), Some(Duration::MAX)).await, []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -318,13 +318,13 @@ async fn the_budget_is_held_until_the_answer_and_then_given_back() {
         site.log.partition(partition, |partition| partition.faults.push_back(Fault::Hangs));
     }
     let body = lines(10);
-    let (slow, refused) = tokio::join!(site.send(&body), async {
+    let (slow, rejected) = tokio::join!(site.send(&body), async {
         tokio::task::yield_now().await;
         assert_eq!(site.metrics.in_flight_bytes.get(), body.len() as u64);
         site.send(&body).await
     });
     assert_eq!(slow.unwrap().accepted, 10);
-    assert!(matches!(refused, Err(Error::Overloaded(Overloaded::Node))));
+    assert!(matches!(rejected, Err(Error::Overloaded(Overloaded::Node))));
     while site.metrics.in_flight_bytes.get() > 0 {
         tokio::task::yield_now().await;
     }
@@ -346,11 +346,11 @@ async fn a_partition_without_a_leader_leaves_room_for_the_others() {
     let waiting = join_all((0..32).map(|request: u64| send_at(25 * request.min(8), &dead)));
     // After the deadline of the first entry, the log is still silent.
     let later = join_all([send_at(10_005, &dead), send_at(10_005, &dead)]);
-    let (waiting, full, room, refused, later) =
+    let (waiting, full, room, rejected, later) =
         tokio::join!(waiting, send_at(201, &other), send_at(260, &other), send_at(265, &dead), later);
     assert!(matches!(full.0, Err(Error::Overloaded(_))), "{full:?}");
     assert_eq!(room.0.unwrap().accepted, 1);
-    assert!(matches!(refused, (Err(Error::Append(AppendError::Unavailable(_))), 270)), "{refused:?}");
+    assert!(matches!(rejected, (Err(Error::Append(AppendError::Unavailable(_))), 270)), "{rejected:?}");
     let ends: Vec<u128> = waiting.into_iter().chain(later).map(|(answer, end)| answer.map_or(end, |_| 0)).collect();
     let patient = (0..24).map(|request| 10_000 + 25 * request.min(8));
     assert_eq!(ends, patient.chain([250; 8]).chain([20_005, 10_010]).collect::<Vec<_>>());
@@ -406,9 +406,9 @@ async fn several_partitions_without_leaders_leave_room_together() {
     };
     let dead = (0..40).map(|request: u64| send_at(25 * (request / 2).min(8), [&first, &second][request as usize % 2]));
     let (dead, full, room) = tokio::join!(join_all(dead), send_at(201, &other), send_at(260, &other));
-    let refused = dead.iter().filter(|answer| matches!(answer, Err((Error::Append(_), 0)))).count();
+    let rejected = dead.iter().filter(|answer| matches!(answer, Err((Error::Append(_), 0)))).count();
     let patient = dead.iter().filter(|answer| matches!(answer, Err((Error::Append(_), 10)))).count();
-    assert_eq!((refused, patient), (10, 30), "no more than there has to be");
+    assert_eq!((rejected, patient), (10, 30), "no more than there has to be");
     assert!(matches!(full, Err((Error::Overloaded(_), 0))), "{full:?}");
     assert_eq!(room.unwrap().accepted, 10);
 }

@@ -90,14 +90,14 @@ pub enum Acceptance {
 
 impl Acceptance {
     /// Those parts count whose verdict is [`DedupResult::Accepted`].
-    pub fn of(verdicts: &[DedupResult]) -> Acceptance {
-        let is_accepted = |verdict: &DedupResult| *verdict == DedupResult::Accepted;
-        if verdicts.iter().all(is_accepted) {
+    pub fn of(results: &[DedupResult]) -> Acceptance {
+        let is_accepted = |result: &DedupResult| *result == DedupResult::Accepted;
+        if results.iter().all(is_accepted) {
             Acceptance::All
-        } else if !verdicts.iter().any(is_accepted) {
+        } else if !results.iter().any(is_accepted) {
             Acceptance::Nothing
         } else {
-            Acceptance::Some(verdicts.iter().map(is_accepted).collect())
+            Acceptance::Some(results.iter().map(is_accepted).collect())
         }
     }
 
@@ -164,9 +164,9 @@ mod tests {
             DedupResult::Expired,
             DedupResult::TableFull,
         ];
-        let verdicts = DedupResults { offset: 300, parts };
-        let bytes = postcard::to_allocvec(&verdicts).unwrap();
+        let results = DedupResults { offset: 300, parts };
+        let bytes = postcard::to_allocvec(&results).unwrap();
         assert_eq!(bytes, [0xac, 2, 5, 0, 1, 0xac, 2, 0, 0x81, 1, 2, 3, 4]);
-        assert_eq!(postcard::from_bytes(&bytes), Ok(verdicts));
+        assert_eq!(postcard::from_bytes(&bytes), Ok(results));
     }
 }

@@ -315,7 +315,7 @@ mod tests {
         let sketch = |count| Sketch::of_bins(0, (-690, count), std::iter::empty()).unwrap();
         let of = |late, sum, min, max, count| Rollup::of_sketch(late, sum, min, max, sketch(count));
         assert!(of(100, 5000, min, max, 100).is_some());
-        for flawed in [
+        for invalid in [
             of(101, 5000, min, max, 100),
             of(0, 99, min, max, 100),
             of(0, 100_001, min, max, 100),
@@ -328,7 +328,7 @@ mod tests {
             Rollup::of_exact(0, vec![ResponseTime::MAX.0 + 1]),
             Rollup::of_exact(0, vec![1; 65]),
         ] {
-            assert_eq!(flawed, None);
+            assert_eq!(invalid, None);
         }
     }
 

@@ -274,9 +274,9 @@ impl Sketch {
         let key = config.key(limit);
         let low = self.zeros + self.bins().take_while(|bin| bin.0 < key).map(|(_, count)| count).sum::<u64>();
         let begins_bin = config.bin(ResponseTime(limit.0 - 1)) != Some(key);
-        let in_doubt = self.bins().find(|bin| bin.0 == key && !begins_bin).map_or(0, |(_, count)| count);
+        let uncertain = self.bins().find(|bin| bin.0 == key && !begins_bin).map_or(0, |(_, count)| count);
         let part = (limit.as_ms().log(config.config.gamma) - f64::from(key)).clamp(0.0, 1.0);
-        Below { count: low + (in_doubt as f64 * part).round() as u64, low, high: low + in_doubt }
+        Below { count: low + (uncertain as f64 * part).round() as u64, low, high: low + uncertain }
     }
 
     /// Bytes it takes in memory.

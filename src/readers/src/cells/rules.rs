@@ -37,7 +37,7 @@ pub struct Rules {
     pub times: Times,
     pub marks: Marks,
     unit: Option<Unit>,
-    voice: OptionStyle,
+    option_style: OptionStyle,
 }
 
 impl Rules {
@@ -49,7 +49,7 @@ impl Rules {
             times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
             marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
-            voice: mapping.voice,
+            option_style: mapping.voice,
         }
     }
 
@@ -89,7 +89,7 @@ impl Rules {
     fn time_error(&self, cells: &Cells<'_>, error: TimeError) -> RowError {
         match cells[TIME].is_empty() {
             true => self.missing(Field::Timestamp, TIME),
-            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.voice),
+            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.option_style),
         }
     }
 
@@ -99,15 +99,16 @@ impl Rules {
             _ if cell.is_empty() => return self.missing(Field::ResponseTime, VALUE),
             NumberError::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
             NumberError::AmbiguousDecimalMark => {
-                let option = self.voice.option("decimal", "point|comma");
+                let option = self.option_style.option("decimal", "point|comma");
                 (
                     Reason::BadResponseTime,
                     format!("may have a decimal mark or one for thousands: say which with {option}"),
                 )
             }
-            NumberError::NoUnit => {
-                (Reason::BadResponseTime, format!("has no unit: give {}", self.voice.option("unit", "s|ms|us|ns")))
-            }
+            NumberError::NoUnit => (
+                Reason::BadResponseTime,
+                format!("has no unit: give {}", self.option_style.option("unit", "s|ms|us|ns")),
+            ),
             NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
             NumberError::Invalid(reason) => (reason, "is more than 1e11 ms".to_owned()),
         };
@@ -151,7 +152,7 @@ fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<
     Some(items.all(|item| item == first).then_some(first))
 }
 
-fn time_error(name: &str, time: &str, error: TimeError, voice: OptionStyle) -> RowError {
+fn time_error(name: &str, time: &str, error: TimeError, option_style: OptionStyle) -> RowError {
     let write = "write it like 2026-11-22T20:15:03Z";
     let (reason, why) = match error {
         TimeError::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
@@ -175,15 +176,15 @@ fn time_error(name: &str, time: &str, error: TimeError, voice: OptionStyle) -> R
                 .to_owned(),
         ),
         TimeError::NoZone => {
-            let option = voice.option("timezone", "UTC");
+            let option = option_style.option("timezone", "UTC");
             (Reason::BadTimestamp, format!("has no zone: give it, such as {option}, Europe/Berlin or +01:00"))
         }
         TimeError::AmbiguousZone => {
-            let option = voice.option("timezone", "America/Chicago");
+            let option = option_style.option("timezone", "America/Chicago");
             (Reason::BadTimestamp, format!("has letters for its zone: give a zone that uses them, such as {option}"))
         }
         TimeError::AmbiguousDateOrder => {
-            let option = voice.option("date-order", "dmy|mdy");
+            let option = option_style.option("date-order", "dmy|mdy");
             (Reason::AmbiguousTimestamp, format!("may begin with the day or with the month: say which with {option}"))
         }
         TimeError::AmbiguousDst => (

@@ -158,10 +158,10 @@ impl Fields<'_> {
     }
 
     fn unknown(&self, name: &str, option: &str) -> String {
-        let (voice, name) = (self.mapping.voice, fit_name(name));
-        let fixed = format!(". If that is the app of all events, give {}", voice.option("fixed-app", &name));
+        let (option_style, name) = (self.mapping.voice, fit_name(name));
+        let fixed = format!(". If that is the app of all events, give {}", option_style.option("fixed-app", &name));
         let fixed = if option == "app" { &fixed } else { "" };
-        format!("{} names none of its fields, which are {}{fixed}", voice.option(option, &name), self.listed())
+        format!("{} names none of its fields, which are {}{fixed}", option_style.option(option, &name), self.listed())
     }
 
     fn listed(&self) -> String {
@@ -239,12 +239,12 @@ impl Fields<'_> {
 
     /// Returns the column of the response time, if all that an event needs is chosen and clear.
     fn check(&self, chosen: &Chosen) -> Result<usize, String> {
-        let voice = self.mapping.voice;
-        let app = format!("{} or {}", voice.option("app", "FIELD"), voice.option("fixed-app", "NAME"));
+        let option_style = self.mapping.voice;
+        let app = format!("{} or {}", option_style.option("app", "FIELD"), option_style.option("fixed-app", "NAME"));
         let needs = [
             (chosen[APP].is_none() && self.mapping.fixed_app.is_none(), "the app", app),
-            (chosen[TIME].is_none(), "the time", voice.option("time", "FIELD")),
-            (chosen[VALUE].is_none(), "the response time", voice.option("value", "FIELD")),
+            (chosen[TIME].is_none(), "the time", option_style.option("time", "FIELD")),
+            (chosen[VALUE].is_none(), "the response time", option_style.option("value", "FIELD")),
         ];
         let (parts, options): (Vec<_>, Vec<_>) =
             needs.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, part, option)| (part, option)).unzip();

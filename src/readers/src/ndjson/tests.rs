@@ -127,15 +127,15 @@ fn time_limits_are_inclusive() {
 fn a_body_is_read_line_by_line() {
     let body = format!("{GOOD}\n\n{GOOD}\r\nx\n  \n\"{}\"\n{GOOD}", "y".repeat(LINE_BYTES_MAX));
     let mut parser = Parser::new(TimeLimits::NONE);
-    let (mut rest, mut verdicts) = (body.as_bytes(), Vec::new());
+    let (mut rest, mut results) = (body.as_bytes(), Vec::new());
     while !rest.is_empty() {
         let (line, next) = parser.first_line(rest);
-        verdicts.push(line.map(|event| event.is_some()));
+        results.push(line.map(|event| event.is_some()));
         rest = next;
     }
     let (event, blank) = (Ok(true), Ok(false));
     let (bad, long) = (Err(Reason::InvalidJson), Err(Reason::LineTooLong));
-    assert_eq!(verdicts, [event, blank, event, bad, blank, long, event]);
+    assert_eq!(results, [event, blank, event, bad, blank, long, event]);
 }
 
 /// Lines that resemble common ones: fields in any order, odd spaces, valid and invalid values.

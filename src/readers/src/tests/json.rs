@@ -35,17 +35,17 @@ fn events_are_the_same_however_they_are_put_together() {
 fn a_broken_value_costs_only_itself_and_a_cut_is_told() {
     let outcome = read(format!("[{A},{},17,{B}", B.replace("11.5", "NaN")), "");
     assert_eq!(outcome.events, BOTH);
-    assert_refused(&outcome, &["2 invalid_json", "3 not_an_object", "5 invalid_json"]);
+    assert_rejected(&outcome, &["2 invalid_json", "3 not_an_object", "5 invalid_json"]);
     let outcome = read(format!("{}\n{{\n  \"app_id\": \"cut\",\n{}", pretty(A), pretty(B)), "");
     assert_eq!(outcome.events, BOTH);
-    assert_refused(&outcome, &["2 invalid_json"]);
+    assert_rejected(&outcome, &["2 invalid_json"]);
 }
 
 #[test]
 fn among_usual_lines_each_is_judged_alone() {
     let outcome = read(format!("[{A}]\n{A}\n{}\n{B}\n", B.replace("timestamp", "time")), "");
     assert_eq!(outcome.events, BOTH);
-    assert_refused(&outcome, &["1 not_an_object", "3 missing_timestamp"]);
+    assert_rejected(&outcome, &["1 not_an_object", "3 missing_timestamp"]);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn other_names_are_found_or_given_or_asked_for() {
     assert_events(&line.replace("took", "durationSeconds"), "", &expected);
     let outcome = read(format!("starting\n{}", line.replace("0.25", "250ms")), "");
     assert_eq!(outcome.events, expected);
-    assert_refused(&outcome, &["1 invalid_json"]);
+    assert_rejected(&outcome, &["1 invalid_json"]);
     assert_eq!(events(line, "fixed=x value=n unit=us"), ["x 2026-12-22T20:15:03.000Z 0.001"]);
     assert_unread(line, "app=checkout", &["--app checkout", "service.name, event.took, n", "--fixed-app checkout"]);
     assert_unread("{\"a\":1,\"b\":2}\n".repeat(500), "", &["NDJSON", "--app", "--time", "--value", "a, b"]);
@@ -128,7 +128,7 @@ fn samples_of_jmeter_are_read_whatever_stands_between_them() {
         <sample t='20'\n ts='1797970503223' lb='part'></sample>\n\
         <responseData><![CDATA[<sample t=\"1\">]]> it's &lt;html></responseData>\n</httpSample>\n</testResults>\n";
     assert_events(xml, "", &["Café & a>b 2026-12-22T20:15:03.123Z 120", "part 2026-12-22T20:15:03.223Z 20"]);
-    assert_refused(&read(&xml[..xml.find("lb='part'").unwrap()], ""), &["2 invalid_json"]);
+    assert_rejected(&read(&xml[..xml.find("lb='part'").unwrap()], ""), &["2 invalid_json"]);
 }
 
 #[test]

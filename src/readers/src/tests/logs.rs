@@ -47,7 +47,7 @@ fn a_line_of_another_form_is_refused_and_no_client_decides_the_form() {
     let expected =
         ["/cart 2026-12-22T20:15:03.000Z 1", "- 2026-12-22T20:15:03.000Z 2", "/cart 2026-12-22T20:15:03.000Z 3"];
     assert_eq!(outcome.events, expected);
-    assert_refused(&outcome, &["3 invalid_row", "4 missing_response_time"]);
+    assert_rejected(&outcome, &["3 invalid_row", "4 missing_response_time"]);
 }
 
 #[test]
@@ -102,6 +102,6 @@ fn a_format_that_gains_a_word_is_not_read_as_before() {
     ] {
         let outcome = read(log_of(COMBINED, &[old, old, new, &format!("{old} \"more\"")]), options);
         assert_eq!(values(&outcome), ["250"; 3], "{new}");
-        assert_refused(&outcome, &["3 invalid_row: the line has not the form"]);
+        assert_rejected(&outcome, &["3 invalid_row: the line has not the form"]);
     }
 }

@@ -66,7 +66,7 @@ fn a_later_row_shows_the_order_in_all_dates() {
     let text = "app,time,latency_ms\na,01/02/2026 20:15,1\na,13/02/2026 20:15,1\n";
     assert_eq!(events(text, "zone=UTC"), ["a 2026-02-01T20:15:00.000Z 1", "a 2026-02-13T20:15:00.000Z 1"]);
     let outcome = read(format!("{text}a,02/14/2026 20:15,1\n"), "zone=UTC");
-    assert_refused(&outcome, &["2 ambiguous_timestamp"]);
+    assert_rejected(&outcome, &["2 ambiguous_timestamp"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_bad_row_is_refused_alone_with_its_cause_and_its_own_number() {
         outcome.events.iter().map(|event| event.replace(" 2026-12-22T20:15:04.000Z", "")).collect::<Vec<_>>(),
         ["a 1", "a 2", "\"Search\" page 3"]
     );
-    assert_refused(
+    assert_rejected(
         &outcome,
         &[
             "6 invalid_row: the row has 5 cells",
@@ -103,7 +103,7 @@ fn a_bad_row_is_refused_alone_with_its_cause_and_its_own_number() {
 #[test]
 fn a_quote_that_is_never_closed_swallows_no_row() {
     let outcome = read([HEADER, &row("a", "1", "\"open"), &row("a", "1", "").repeat(3000)].concat(), "");
-    assert_eq!((outcome.events.len(), outcome.refused.len()), (3000, 1));
+    assert_eq!((outcome.events.len(), outcome.rejected.len()), (3000, 1));
 }
 
 #[test]
@@ -167,6 +167,6 @@ fn a_table_ends_where_its_columns_change() {
         assert_eq!((lines.lines().count(), ColumnsChange::of(&error).unwrap().line), (3, 4), "{header}");
     }
     let outcome = read(format!("{csv}{HEADER}Total,,,\nservice,n/a,12ms,\n{}", row("a", "2", "")), "");
-    assert_eq!((outcome.events.len(), outcome.refused.len()), (2, 2));
+    assert_eq!((outcome.events.len(), outcome.rejected.len()), (2, 2));
     assert_unread(iis.replace("time-taken", "sc-bytes") + iis, "", &["the columns change"]);
 }

@@ -42,8 +42,8 @@ pub fn overloaded(error: Overloaded) -> Problem {
     Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail).retry_after(RETRY_AFTER)
 }
 
-/// The refusal for an error of [`Intake::accept`](hourmark_ingest::Intake::accept).
-pub fn refusal(error: Error) -> Problem {
+/// The error response for an error of [`Intake::accept`](hourmark_ingest::Intake::accept).
+pub fn rejection(error: Error) -> Problem {
     let conflict = |code, advice: &str| Problem::new(StatusCode::CONFLICT, code, format!("{error}: {advice}"));
     match &error {
         Error::Overloaded(error) | Error::Decompress(DecompressError::Overloaded(error)) => overloaded(error.clone()),

@@ -198,9 +198,9 @@ async fn accept(
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
     let sent = Sent { declared, encoding, bytes, mapping, is_strict };
-    let (body, permit, mut translation) = intake.translate(sent, permit).await.map_err(errors::refusal)?;
+    let (body, permit, mut translation) = intake.translate(sent, permit).await.map_err(errors::rejection)?;
     let mut receipt = match body {
-        Some(body) => intake.accept(body, producer, permit).await.map_err(errors::refusal)?,
+        Some(body) => intake.accept(body, producer, permit).await.map_err(errors::rejection)?,
         None => Receipt::default(),
     };
     intake.translate_back(&mut translation, &mut receipt).await;

@@ -279,7 +279,7 @@ async fn over_the_budget_a_request_is_told_when_to_come_back() {
 #[tokio::test(start_paused = true)]
 async fn without_a_majority_the_client_is_told_to_come_back() {
     let site = Site::new();
-    site.fail(Fault::Refused);
+    site.fail(Fault::Rejected);
     let seen = site.post_lines(GOOD).await;
     assert_eq!(seen.refusal(), (503, "unavailable".to_owned()));
     assert_eq!(seen.headers[header::RETRY_AFTER], "1");

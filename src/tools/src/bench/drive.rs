@@ -126,7 +126,7 @@ impl<W: Work> Run<'_, W> {
             if self.drive.rate.is_some() {
                 sleep_until(due).await;
             }
-            let answer = self.ask_until_answered(&mut target, connection, index).await?;
+            let answer = self.request_with_retries(&mut target, connection, index).await?;
             let latency = due.elapsed();
             self.ran.borrow_mut().latencies.add(latency);
             self.work.answer(index, &answer, latency)?;
@@ -141,7 +141,7 @@ impl<W: Work> Run<'_, W> {
     }
 
     /// Sends a request to one server after the other until one gives an answer that is no reason to retry.
-    async fn ask_until_answered(
+    async fn request_with_retries(
         &self,
         target: &mut ServerConnection,
         connection: usize,
@@ -152,7 +152,7 @@ impl<W: Work> Run<'_, W> {
         loop {
             let server = &self.drive.servers[target.server];
             let request = |host: &str, head: &mut Vec<u8>| self.work.request(connection, index, host, head);
-            let why = match target.ask(server, &self.drive.protection, request).await {
+            let why = match target.request(server, &self.drive.protection, request).await {
                 Ok(answer) if !matches!(answer.status, 408 | 429 | 500..) => return Ok(answer),
                 Ok(answer) => format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body)),
                 Err(error) => {
@@ -183,7 +183,7 @@ struct ServerConnection {
 }
 
 impl ServerConnection {
-    async fn ask(
+    async fn request(
         &mut self,
         server: &str,
         protection: &Protection,
@@ -196,7 +196,7 @@ impl ServerConnection {
         self.head.clear();
         let body = request(server, &mut self.head);
         protection.add_key(&mut self.head);
-        wire.ask(&mut self.head, &body).await
+        wire.request(&mut self.head, &body).await
     }
 }
 
@@ -209,9 +209,9 @@ mod tests {
 
     /// Counts the answers by status.
     #[derive(Default)]
-    struct Asked(RefCell<Vec<(usize, String)>>);
+    struct Recorder(RefCell<Vec<(usize, String)>>);
 
-    impl Work for Asked {
+    impl Work for Recorder {
         fn request(&self, _: usize, index: usize, host: &str, head: &mut Vec<u8>) -> Bytes {
             head.extend_from_slice(format!("GET /{index} HTTP/1.1\r\nhost: {host}\r\n\r\n").as_bytes());
             Bytes::new()
@@ -255,9 +255,9 @@ mod tests {
             rate: Some(1000.0),
             timeout: Duration::from_secs(120),
         };
-        let asked = Asked::default();
-        let ran = drive.run(&asked, 5..25, None).await.unwrap();
-        let mut answers = asked.0.into_inner();
+        let recorder = Recorder::default();
+        let ran = drive.run(&recorder, 5..25, None).await.unwrap();
+        let mut answers = recorder.0.into_inner();
         answers.sort_unstable();
         let expected: Vec<_> = (5..25).map(|index| (index, "ok".to_owned())).collect();
         assert_eq!(answers, expected);

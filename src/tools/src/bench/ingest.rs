@@ -21,7 +21,7 @@ const SMALL_EVENTS: usize = 100;
 pub async fn run(arguments: &Arguments, cluster: &Cluster, load: Load, run: u64) -> Result<Report, Failure> {
     let mut drive = arguments.drive(cluster)?;
     if !cluster.processes.is_empty() && arguments.request_events() <= SMALL_EVENTS {
-        let view = cluster_view::ask(&cluster.client()?, TIMEOUT).await?;
+        let view = cluster_view::fetch(&cluster.client()?, TIMEOUT).await?;
         drive.prefer(&cluster_view::leaders(&view));
     }
     let fsync = cluster.directory.as_deref().and_then(|directory| fsync::measure(directory).ok());
@@ -45,7 +45,7 @@ pub async fn run(arguments: &Arguments, cluster: &Cluster, load: Load, run: u64)
     let drain_seconds = drain(cluster).await?.as_secs_f64();
     let nodes: Vec<Usage> =
         usages(cluster).0.into_iter().zip(&before.0).map(|(after, before)| after.since(*before)).collect();
-    let partitions = cluster_view::ask(&cluster.client()?, TIMEOUT).await?.partitions.len();
+    let partitions = cluster_view::fetch(&cluster.client()?, TIMEOUT).await?.partitions.len();
     let measured = Measured { nodes, partitions, client_cpu, answer_seconds, drain_seconds, fsync };
     let mut report = measured.report(arguments, &load, ran);
     if cluster.directory.is_some() && report.events > 0 {

@@ -131,7 +131,7 @@ impl Work for Sending<'_> {
 pub async fn drain(cluster: &Cluster) -> Result<Duration, Failure> {
     let (client, begun) = (cluster.client()?, Instant::now());
     loop {
-        let view = cluster_view::ask(&client, TIMEOUT).await?;
+        let view = cluster_view::fetch(&client, TIMEOUT).await?;
         let lag: u64 = view.partitions.iter().filter_map(|partition| partition.lag_events).sum();
         if lag == 0 {
             return Ok(begun.elapsed());

@@ -64,8 +64,9 @@ async fn run_events(arguments: &Arguments) -> Outcome {
     };
     output::print(&report.text(arguments.output.format()))?;
     match &report.verified {
-        Some(verdict) if verdict.wrong > 0 => {
-            let message = format!("{} answers are wrong:\n  {}", verdict.wrong, verdict.differences.join("\n  "));
+        Some(verification) if verification.wrong > 0 => {
+            let message =
+                format!("{} answers are wrong:\n  {}", verification.wrong, verification.differences.join("\n  "));
             Err(Failure::new(Exit::Failed, message))
         }
         _ => Ok(()),

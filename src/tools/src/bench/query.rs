@@ -120,14 +120,14 @@ struct AppsPage {
 /// Measures and prints the result.
 pub async fn run(arguments: &Arguments) -> Outcome {
     let report = match arguments.spawn.spawn {
-        Some(nodes) => arguments.spawn.with(nodes, |cluster| arguments.fill_and_ask(cluster)).await?,
-        None => arguments.ask(&Cluster::running(&arguments.connection)?).await?,
+        Some(nodes) => arguments.spawn.with(nodes, |cluster| arguments.fill_and_query(cluster)).await?,
+        None => arguments.query(&Cluster::running(&arguments.connection)?).await?,
     };
     output::print(&report.text(arguments.output.format()))
 }
 
 impl Arguments {
-    async fn fill_and_ask(&self, cluster: Cluster) -> Result<Report, Failure> {
+    async fn fill_and_query(&self, cluster: Cluster) -> Result<Report, Failure> {
         let apps = self.workload.app_names(SystemEntropy.next_u64());
         let bar = bar(self.workload.events, "filling");
         let events = self.workload.events(0, self.workload.events);
@@ -135,21 +135,21 @@ impl Arguments {
         bar.finish_and_clear();
         load.send(&Drive::new(&cluster, 12, None)?).await?;
         drain(&cluster).await?;
-        self.ask(&cluster).await
+        self.query(&cluster).await
     }
 
-    async fn ask(&self, cluster: &Cluster) -> Result<Report, Failure> {
+    async fn query(&self, cluster: &Cluster) -> Result<Report, Failure> {
         let apps = apps(&cluster.client()?).await?;
         let questions = self.questions(&apps)?;
         let rate = self.rate.map(|rate| rate as f64);
         let drive = Drive::new(cluster, usize::from(self.connections), rate)?;
-        let asking = QueryDriver { questions, answers: RefCell::default() };
+        let driver = QueryDriver { questions, answers: RefCell::default() };
         // A first round opens the connections and fills the caches.
         let warm_up = Drive { rate: None, ..drive.clone() };
-        warm_up.run(&asking, 0..asking.questions.len(), Some(self.duration / 5)).await?;
-        asking.answers.take();
-        let ran = drive.run(&asking, 0..usize::MAX, Some(self.duration)).await?;
-        Ok(asking.report(ran.elapsed, ran.retries))
+        warm_up.run(&driver, 0..driver.questions.len(), Some(self.duration / 5)).await?;
+        driver.answers.take();
+        let ran = drive.run(&driver, 0..usize::MAX, Some(self.duration)).await?;
+        Ok(driver.report(ran.elapsed, ran.retries))
     }
 
     fn questions(&self, apps: &[App]) -> Result<Vec<(usize, String)>, Failure> {
@@ -322,13 +322,13 @@ mod tests {
 
     #[test]
     fn answers_are_counted_by_kind() {
-        let asking = QueryDriver { questions: vec![(0, "/a".into()), (2, "/b".into())], answers: RefCell::default() };
+        let driver = QueryDriver { questions: vec![(0, "/a".into()), (2, "/b".into())], answers: RefCell::default() };
         for (index, status) in [(0, 200), (1, 200), (2, 404)] {
             let answer = Response { status, body: Bytes::from_static(b"12345") };
-            asking.answer(index, &answer, Duration::from_millis(3)).unwrap();
+            driver.answer(index, &answer, Duration::from_millis(3)).unwrap();
         }
-        assert!(asking.answer(0, &Response { status: 400, body: Bytes::new() }, Duration::ZERO).is_err());
-        let report = asking.report(Duration::from_secs(3), 0);
+        assert!(driver.answer(0, &Response { status: 400, body: Bytes::new() }, Duration::ZERO).is_err());
+        let report = driver.report(Duration::from_secs(3), 0);
         assert_eq!(report.questions_per_second, 1.0);
         let kinds: Vec<_> = report.kinds.iter().map(|kind| (kind.kind, kind.questions, kind.empty)).collect();
         assert_eq!(kinds, [("hour", 2, 1), ("summary", 1, 0)]);

@@ -105,9 +105,9 @@ impl Report {
                 row("64 KiB fsync p50 ms", format!("{:.2}", fsync.p50_ms));
                 row("64 KiB fsync p99 ms", format!("{:.2}", fsync.p99_ms));
             }
-            if let Some(verdict) = &self.verified {
-                row("rollups verified", verdict.rollups.to_string());
-                row("rollups wrong", verdict.wrong.to_string());
+            if let Some(verification) = &self.verified {
+                row("rollups verified", verification.rollups.to_string());
+                row("rollups wrong", verification.wrong.to_string());
             }
         })
     }

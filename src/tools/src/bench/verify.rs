@@ -44,11 +44,11 @@ pub async fn verify(drive: &Drive, apps: &[String], truth: Truth) -> Result<Veri
     }
     let check = Check { apps, questions, state: RefCell::new((truth, Verification::default())) };
     drive.run(&check, 0..check.questions.len(), None).await?;
-    let (mut truth, mut verdict) = check.state.into_inner();
+    let (mut truth, mut verification) = check.state.into_inner();
     for (app, name) in apps.iter().enumerate() {
-        truth.take(app).into_iter().for_each(|(hour, _)| verdict.differ(name, hour, "is missing"));
+        truth.take(app).into_iter().for_each(|(hour, _)| verification.differ(name, hour, "is missing"));
     }
-    Ok(verdict)
+    Ok(verification)
 }
 
 struct Check<'a> {
@@ -105,18 +105,18 @@ impl Work for Check<'_> {
                 return Err(Failure::new(Exit::Failed, format!("the hours of {name}: {status} {text}")));
             }
         };
-        let (truth, verdict) = &mut *self.state.borrow_mut();
+        let (truth, verification) = &mut *self.state.borrow_mut();
         for row in page.hours {
             let Some(hour) = row.hour.get(..13).and_then(Hour::parse) else {
                 let message = format!("{name}: {:?} is no hour", row.hour);
                 return Err(Failure::new(Exit::Failed, message));
             };
             match truth.take_hour(app, hour).map(|expected| (row.difference(&expected), expected.count)) {
-                None => verdict.differ(name, hour, "has events that were never sent"),
-                Some((Some(difference), _)) => verdict.differ(name, hour, &difference),
+                None => verification.differ(name, hour, "has events that were never sent"),
+                Some((Some(difference), _)) => verification.differ(name, hour, &difference),
                 Some((None, count)) => {
-                    verdict.rollups += 1;
-                    verdict.events += count;
+                    verification.rollups += 1;
+                    verification.events += count;
                 }
             }
         }
@@ -199,8 +199,8 @@ mod tests {
             (row(2, 4.500_000_000_000_001, 2.25), "a 1970-01-01T00:00:00Z: sum_ms 4.500000000000001 instead of 4.5"),
             (row(2, 4.5, 1.6), "a 1970-01-01T00:00:00Z: quantile 0.5 is 1.6 for 2.25"),
         ] {
-            let verdict = check(&[row]);
-            assert_eq!((verdict.wrong, verdict.differences), (1, vec![told.to_owned()]));
+            let verification = check(&[row]);
+            assert_eq!((verification.wrong, verification.differences), (1, vec![told.to_owned()]));
         }
         let twice = check(&[row(2, 4.5, 2.25), row(2, 4.5, 2.25)]);
         assert!(twice.differences[0].contains("never sent"), "{twice:?}");

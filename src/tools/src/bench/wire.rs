@@ -71,7 +71,7 @@ impl Wire {
 
     /// Sends a request and reads its answer. `head` ends with an empty line and contains the length of the body. After an
     /// error the connection must not be used again.
-    pub async fn ask(&mut self, head: &mut Vec<u8>, body: &[u8]) -> io::Result<Response> {
+    pub async fn request(&mut self, head: &mut Vec<u8>, body: &[u8]) -> io::Result<Response> {
         timeout(ANSWER_TIMEOUT, async {
             if body.len() <= COPIED_BYTES_MAX {
                 head.extend_from_slice(body);

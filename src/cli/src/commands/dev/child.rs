@@ -194,7 +194,7 @@ impl Child {
     }
 
     /// Tells the node to shut down.
-    pub fn ask_to_stop(&mut self) {
+    pub fn request_stop(&mut self) {
         self.stdin = None;
     }
 

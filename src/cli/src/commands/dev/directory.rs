@@ -93,8 +93,8 @@ mod tests {
         std::fs::create_dir_all(given.path().join("node-1")).unwrap();
         std::fs::create_dir_all(given.path().join("node-3")).unwrap();
         assert!(!Directory::open(Some(given.path()), 3).unwrap().is_fresh());
-        let refusal = Directory::open(Some(given.path()), 2).err().unwrap();
-        assert_eq!(refusal.exit, Exit::Usage);
-        assert!(refusal.message.contains("--nodes 3"), "{}", refusal.message);
+        let rejection = Directory::open(Some(given.path()), 2).err().unwrap();
+        assert_eq!(rejection.exit, Exit::Usage);
+        assert!(rejection.message.contains("--nodes 3"), "{}", rejection.message);
     }
 }

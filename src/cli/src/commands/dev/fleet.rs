@@ -126,7 +126,7 @@ impl Fleet {
         let mut explain_after = EXPLAIN_INTERVAL;
         loop {
             let view = tokio::select! {
-                view = cluster_view::ask(&self.client, Duration::from_secs(2)) => view,
+                view = cluster_view::fetch(&self.client, Duration::from_secs(2)) => view,
                 event = next_event(&mut self.signals, &self.children) => return self.early_end(event),
             };
             let missing = match view {
@@ -177,7 +177,7 @@ impl Fleet {
         }
         tell(format_args!("stopping {} nodes; a second Ctrl-C stops them at once", self.children.len()));
         for child in &mut self.children {
-            child.ask_to_stop();
+            child.request_stop();
         }
         let all_ended = join_all(self.children.iter().map(Child::wait));
         tokio::select! {
@@ -200,7 +200,7 @@ impl Fleet {
 /// Whether something answers at this node's address.
 async fn answers(plan: &Plan) -> bool {
     let Ok(client) = Client::new(&[plan.url()]) else { return false };
-    match cluster_view::ask(&client, ANSWER_TIMEOUT).await {
+    match cluster_view::fetch(&client, ANSWER_TIMEOUT).await {
         Err(Error::Unavailable { was_reached, .. }) => was_reached,
         _ => true,
     }

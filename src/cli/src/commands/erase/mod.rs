@@ -86,7 +86,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         if confirmation.dry_run || found.events == 0 {
             return arguments.show(&EraseResponse { dry_run: confirmation.dry_run, ..found });
         }
-        confirmation.ask(&found)?;
+        confirmation.prompt(&found)?;
     }
     arguments.show(&send(&client, &requests, false, confirmation).await?)?;
     if arguments.file.is_some() {

@@ -17,15 +17,15 @@ pub struct Run<'a> {
     pub same_requests: Option<String>,
     /// Whether `--lines` left lines out.
     pub is_selected: bool,
-    /// Whether an earlier run has sent the first bodies, of which `totals` and `refused` know nothing.
+    /// Whether an earlier run has sent the first bodies, of which `totals` and `rejected_line_numbers` know nothing.
     pub is_resumed: bool,
     pub totals: &'a Totals,
     /// The refused lines as a value of `--lines`; `None` if they are too many, or not all known.
-    pub refused: Option<String>,
+    pub rejected_line_numbers: Option<String>,
     /// The file of `--rejected-lines`, and the flags with which it is read like the whole input.
     pub as_they_were: Option<(&'a Path, String)>,
     /// Whether the clock or the retention has refused a line.
-    pub is_any_refused_for_time: bool,
+    pub is_any_rejected_for_time: bool,
 }
 
 impl Run<'_> {
@@ -45,15 +45,15 @@ impl Run<'_> {
         }
         if counted > 0 && !self.is_selected {
             // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
-            let is_needed = self.is_any_refused_for_time && !self.is_resumed;
+            let is_needed = self.is_any_rejected_for_time && !self.is_resumed;
             let events = if is_needed { format!(" --events {counted}") } else { String::new() };
             let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.flags);
             advice.push(format!("To take this import back:\n  {erase}"));
         }
         // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
-        let again = if self.is_selected && self.is_any_refused_for_time { " --again" } else { "" };
+        let again = if self.is_selected && self.is_any_rejected_for_time { " --again" } else { "" };
         let warning = "Sending all of it after a change would count the other lines twice.";
-        advice.extend(match (&self.refused, &self.same_requests) {
+        advice.extend(match (&self.rejected_line_numbers, &self.same_requests) {
             _ if rejected == 0 => None,
             _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
                 "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{flags}",

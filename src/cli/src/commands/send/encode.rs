@@ -19,19 +19,19 @@ pub struct Encoded {
     lines: Bytes,
     layout: Layout,
     events: u64,
-    refused: Vec<LineError>,
+    rejected_lines: Vec<LineError>,
     warnings: Vec<String>,
 }
 
 /// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, or a single line.
 pub fn encode(lines: Bytes, layout: Layout) -> Encoded {
     let readers::Encoded { batch, events, rejections } = layout.encode(&lines);
-    let refused = rejections.listed.iter().map(|&(line, reason)| LineError {
+    let rejected_lines = rejections.listed.iter().map(|&(line, reason)| LineError {
         line,
         code: reason.code().to_owned(),
         message: rejections.message(line, reason),
     });
-    Encoded { batch, lines, layout, events, refused: refused.collect(), warnings: rejections.warnings }
+    Encoded { batch, lines, layout, events, rejected_lines: rejected_lines.collect(), warnings: rejections.warnings }
 }
 
 impl Encoded {
@@ -41,7 +41,7 @@ impl Encoded {
         if accepted + duplicate + rejected != self.events {
             return None;
         }
-        let mut all = self.refused;
+        let mut all = self.rejected_lines;
         let rejected = rejected + all.len() as u64;
         if !errors.is_empty() {
             let places = self.layout.places(&self.lines);
@@ -56,8 +56,15 @@ impl Encoded {
 
     /// The receipt for lines without a single event, which are never sent.
     pub fn without_events(self) -> Receipt {
-        let rejected = self.refused.len() as u64;
-        Receipt { accepted: 0, duplicate: 0, rejected, errors: self.refused, token: None, warnings: self.warnings }
+        let rejected = self.rejected_lines.len() as u64;
+        Receipt {
+            accepted: 0,
+            duplicate: 0,
+            rejected,
+            errors: self.rejected_lines,
+            token: None,
+            warnings: self.warnings,
+        }
     }
 }
 

@@ -179,15 +179,15 @@ impl Flow<'_> {
             Some(selected) => selected.lines.select(piece),
             None => Some(piece),
         };
-        let refused = match piece.filter(|_| number >= *resume_at) {
+        let rejected = match piece.filter(|_| number >= *resume_at) {
             None => ledger.leave_out(number),
             Some(Piece::Body(body)) => return Ok(Some((number, body))),
             Some(Piece::TooLong(line)) => {
                 let message = "the line is longer than 1 MiB".to_owned();
-                ledger.refuse(number, LineError { line, code: "line_too_long".into(), message })
+                ledger.reject(number, LineError { line, code: "line_too_long".into(), message })
             }
         };
-        report.refused(&refused)?;
+        report.rejected(&rejected)?;
         Ok(None)
     }
 

@@ -101,7 +101,7 @@ impl Ledger {
     }
 
     /// Notes a line that is refused without asking a server.
-    pub fn refuse(&mut self, piece: u64, error: LineError) -> Vec<LineError> {
+    pub fn reject(&mut self, piece: u64, error: LineError) -> Vec<LineError> {
         self.totals.rejected += 1;
         self.close(piece, vec![error])
     }
@@ -145,7 +145,7 @@ mod tests {
         let mut ledger = Ledger::default();
         assert_eq!(ledger.token(), "-");
         assert_eq!(ledger.answer(1, 101, 10, receipt(5, 2, &[1, 3], "0.2")), []);
-        assert_eq!(ledger.refuse(2, error(150)), []);
+        assert_eq!(ledger.reject(2, error(150)), []);
         let lines: Vec<_> = ledger.answer(0, 1, 20, receipt(7, 3, &[100], "0.1-1.4")).iter().map(|e| e.line).collect();
         assert_eq!(lines, [100, 101, 103, 150]);
         assert_eq!(ledger.totals, Totals { accepted: 12, duplicate: 2, rejected: 6, bytes: 30, requests: 2 });
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn what_waits_for_an_unanswered_body_can_still_be_told() {
         let mut ledger = Ledger::default();
-        ledger.refuse(3, error(9));
+        ledger.reject(3, error(9));
         assert_eq!(ledger.remaining(), [error(9)]);
     }
 }

@@ -337,7 +337,7 @@ impl Run<'_> {
         let change = input.change.clone();
         let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
         self.all.add(&ledger);
-        self.report.refused(&ledger.remaining())?;
+        self.report.rejected(&ledger.remaining())?;
         match outcome {
             Ok(()) => {}
             Err(Abort::SentBefore(failure)) => return Err(failure),
@@ -374,7 +374,7 @@ impl Run<'_> {
         let arguments = self.arguments;
         let in_file = arguments.rejects.as_ref().filter(|_| arguments.files.len() < 2);
         let in_file = in_file.map(|path| quoted(&format!("@{}", path.display())));
-        let refused = self.report.refused_lines().map(|lines| lines.to_string()).or(in_file);
+        let rejected_line_numbers = self.report.rejected_line_numbers().map(|lines| lines.to_string()).or(in_file);
         let run = advice::Run {
             file,
             flags: arguments.fields.flags() + &arguments.connection.flags(),
@@ -382,12 +382,12 @@ impl Run<'_> {
             is_selected: arguments.lines.is_some(),
             is_resumed: arguments.resume_at > 0,
             totals: &ledger.totals,
-            refused: refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
+            rejected_line_numbers: rejected_line_numbers.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
             as_they_were: arguments
                 .rejected_lines
                 .as_deref()
                 .map(|path| (path, learned.flags() + &arguments.connection.flags())),
-            is_any_refused_for_time: self.report.is_any_refused_for_time(),
+            is_any_rejected_for_time: self.report.is_any_rejected_for_time(),
         };
         self.advice.extend(run.advice());
     }

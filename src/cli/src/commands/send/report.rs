@@ -37,8 +37,8 @@ pub struct Report {
     /// The name of the current input, if there are several.
     input: Option<String>,
     /// Of the current input; `None` once they are too many.
-    refused: Option<Lines>,
-    is_any_refused_for_time: bool,
+    rejected: Option<Lines>,
+    is_any_rejected_for_time: bool,
 }
 
 /// The totals of a run, as they are printed.
@@ -64,8 +64,8 @@ impl Report {
             shown: 0,
             warned: Vec::new(),
             input: None,
-            refused: None,
-            is_any_refused_for_time: false,
+            rejected: None,
+            is_any_rejected_for_time: false,
         }
     }
 
@@ -76,7 +76,7 @@ impl Report {
             self.bar = bar(length);
         }
         self.as_they_were.iter_mut().for_each(|file| file.layout = layout.clone());
-        (self.input, self.refused, self.is_any_refused_for_time) = (name, Some(Lines::default()), false);
+        (self.input, self.rejected, self.is_any_rejected_for_time) = (name, Some(Lines::default()), false);
     }
 
     /// Notes the receipt for a body in the ledger, and prints what there is to say. `position`: bytes of the input that were sent.
@@ -96,9 +96,9 @@ impl Report {
             }
         }
         self.as_they_were.iter_mut().for_each(|file| file.keep(body, &receipt.errors));
-        let refused = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
+        let rejected = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
         self.progress(position, &ledger.totals);
-        self.refused(&refused)
+        self.rejected(&rejected)
     }
 
     fn prefix(&self) -> String {
@@ -113,11 +113,11 @@ impl Report {
     }
 
     /// Prints refused lines.
-    pub fn refused(&mut self, errors: &[LineError]) -> Outcome {
+    pub fn rejected(&mut self, errors: &[LineError]) -> Outcome {
         for error @ LineError { line, code, message } in errors {
-            self.refused.iter_mut().for_each(|lines| lines.push(*line));
-            self.refused.take_if(|lines| lines.runs() > RUNS_MAX);
-            self.is_any_refused_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
+            self.rejected.iter_mut().for_each(|lines| lines.push(*line));
+            self.rejected.take_if(|lines| lines.runs() > RUNS_MAX);
+            self.is_any_rejected_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
             self.as_they_were.iter_mut().try_for_each(|file| file.write(*line))?;
             if let Some(file) = &mut self.reasons {
                 file.reason(error, self.input.as_deref())?;
@@ -136,13 +136,13 @@ impl Report {
     }
 
     /// The numbers of the refused lines, unless they are too many.
-    pub fn refused_lines(&self) -> Option<Lines> {
-        self.refused.clone()
+    pub fn rejected_line_numbers(&self) -> Option<Lines> {
+        self.rejected.clone()
     }
 
     /// Whether a line was refused that may count, unchanged, at another time.
-    pub fn is_any_refused_for_time(&self) -> bool {
-        self.is_any_refused_for_time
+    pub fn is_any_rejected_for_time(&self) -> bool {
+        self.is_any_rejected_for_time
     }
 
     /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.

@@ -37,7 +37,7 @@ pub struct Generations {
     history: History,
     pub all: Vec<Generation>,
     /// Rotated files that belong to no generation, and since when they are seen.
-    strangers: Vec<(u64, Instant)>,
+    untracked: Vec<(u64, Instant)>,
     /// When the directory was looked at, and the inode at the log's path then.
     surveyed: Option<(Instant, Option<u64>)>,
 }
@@ -62,7 +62,7 @@ impl Generations {
         // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
         let known = tracks.iter().filter(|track| track.has_events);
         let all = known.map(|track| Generation::new(track.clone(), None)).collect();
-        Generations { log, history, all, strangers: Vec::new(), surveyed: None }
+        Generations { log, history, all, untracked: Vec::new(), surveyed: None }
     }
 
     pub fn tracks(&self) -> Vec<Track> {
@@ -70,7 +70,7 @@ impl Generations {
     }
 
     /// Has the next call of [`Generations::survey`] look at the directory.
-    pub fn doubt(&mut self) {
+    pub fn invalidate_survey(&mut self) {
         self.surveyed = None;
     }
 
@@ -162,7 +162,7 @@ impl Generations {
 
     /// Begins generations for files that have none.
     fn adopt(&mut self, files: Vec<LogFile>) {
-        let before = std::mem::take(&mut self.strangers);
+        let before = std::mem::take(&mut self.untracked);
         for mut file in files {
             if !file.is_current {
                 // It was rotated while nobody looked, or it is a copy of a generation that is known. By the second look the log's own
@@ -178,7 +178,7 @@ impl Generations {
                     || self.history.has(&mut file)
                     || self.all.iter().any(|known| known.track.has_events && known.track.begins_like(&mut file))
                 {
-                    self.strangers.extend((!is_empty).then_some((file.inode, since)));
+                    self.untracked.extend((!is_empty).then_some((file.inode, since)));
                     continue;
                 }
             }

@@ -159,7 +159,7 @@ impl Follower<'_> {
         // Checked after reading: if the file was truncated meanwhile, these bytes are of another generation.
         if !file.is_compressed && track.fit(file) != Fit::Whole {
             if file.is_current {
-                self.generations.doubt();
+                self.generations.invalidate_survey();
             }
             return Ok(None);
         }
