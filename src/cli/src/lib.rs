@@ -1,6 +1,10 @@
-//! The command line: one subcommand, one file.
+//! The subcommands of the `hourmark` binary, and the code that they share.
 //!
-//! Data goes to stdout, everything else to stderr. [`failure::Exit`] lists the exit codes.
+//! [`commands`] has one module for each subcommand. The binary's `main.rs` parses the arguments and calls it. The other public modules
+//! are shared with `hourmark-tools`, which adds `bench` and `simulate`: [`connection`] has the flags for reaching a cluster, [`output`]
+//! formats results, and [`failure`] turns errors into messages and exit codes.
+//!
+//! Data goes to stdout, and everything else to stderr. [`failure::Exit`] lists the exit codes.
 
 pub mod body_format;
 pub mod cluster_view;

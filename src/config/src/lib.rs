@@ -1,8 +1,10 @@
-//! The settings of a node: where their values come from, and whether they fit together.
+//! The settings of a node: their sources, defaults and validation.
 //!
-//! A setting has one name in four spellings: `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the
-//! command line, `HOURMARK_MAX_FUTURE` in the environment. The first value that is found counts, in the order flag,
-//! environment, file, default. The help of `hourmark start` and `docs/configuration.md` are printed from [`SETTINGS`].
+//! Each setting has one name, which is spelled `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the command line,
+//! and `HOURMARK_MAX_FUTURE` in the environment. A flag overrides the environment, which overrides the file, which overrides the default.
+//!
+//! [`SETTINGS`] describes every setting. The help of `hourmark start` and `docs/configuration.md` are generated from it. To add a setting,
+//! add a field to [`Config`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
 
 mod memory;
 mod setting;

@@ -1,23 +1,24 @@
-//! Ingestion: reads events from requests, makes them durable, and answers with a receipt.
+//! The write path: parses the events of a request, makes them durable, and returns a receipt.
 //!
 //! ```text
-//!  POST /v1/events ─▶ http ─▶ admission ─▶ intake ─▶ body: decompressed ─▶ request ─▶ text ─▶ ndjson: lines to events
-//!                                             │                               └─ a batch for each partition
-//!                                             ▼ home partition first
-//!  receipt ◀── verdicts ◀── Append (the log) ◀── batcher: entries of many requests
+//!  request ─▶ admission ─▶ body ─────▶ request ───────▶ intake ─────────▶ batcher ─────────▶ Append
+//!             reserves     decompress  one batch for    home partition    one log entry for  the replicated
+//!             memory                   each partition   first             many requests      log
 //! ```
 //!
-//! A body of another form than the usual lines is made a batch by [`readers`] first, and goes the same way.
+//! Start at [`Intake::accept`]. The crate knows neither HTTP nor Raft: `hourmark-server` provides `POST /v1/events`, and `hourmark-node`
+//! implements [`Append`]. The parsers are in [`hourmark_readers`]. A body that is not in the native format, such as CSV, is converted to a
+//! batch first and then takes the same path.
 //!
-//! An invalid line is refused on its own. A request over a limit is refused as a whole, as early as possible. What a receipt promises
-//! is described in [`intake`].
+//! An invalid line is rejected on its own. A request that exceeds a limit is rejected as a whole, as early as possible. [`intake`]
+//! describes what a receipt promises.
 
-pub mod admission;
-pub mod append;
+mod admission;
+mod append;
 mod authorization;
 mod batcher;
-pub mod body;
-pub mod buffers;
+mod body;
+mod buffers;
 pub mod intake;
 mod request;
 #[cfg(any(test, feature = "testing"))]
@@ -27,5 +28,6 @@ pub use admission::{Overloaded, Permit};
 pub use append::{Append, AppendError};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError};
+pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{Error, Intake, Receipt, Settings};
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{EventTime, TimeLimits, slot_of};
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+use hourmark_readers::TextReader;
 use hourmark_readers::ndjson::check_time;
-use hourmark_readers::text::TextReader;
 use hourmark_readers::{Expired, Format, Reason, Rejections};
 use std::collections::BTreeSet;
 

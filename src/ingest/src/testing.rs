@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// What happens to the next append of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// Refused, nothing written.
+    /// Rejected, nothing written.
     Rejected,
     /// Written, but the answer is lost.
     Lost,
@@ -47,7 +47,7 @@ pub struct Partition {
     pub faults: VecDeque<Fault>,
     /// Producers' sequences below this are expired.
     pub sequences_from: u64,
-    /// Every identity is refused.
+    /// Every identity is rejected.
     pub is_table_full: bool,
     edges: BTreeMap<(u128, u64), DedupResults>,
     identities: BTreeMap<(String, u64), (u64, TimeLimits, u64)>,
@@ -61,6 +61,7 @@ pub struct FakeLog {
     pub latency_us: AtomicU64,
 }
 
+/// The number of partitions of a [`FakeLog`].
 pub const PARTITIONS: u16 = 6;
 
 impl FakeLog {
@@ -74,7 +75,7 @@ impl FakeLog {
         let mut events = BTreeMap::new();
         for entry in self.lock().values().flat_map(|partition| &partition.entries) {
             for part in entry.parts.iter().filter(|part| part.events > 0) {
-                Batch::decode(&part.batch).unwrap().for_each_app(|app_id, group| {
+                Batch::decode(&part.batch).expect("ingestion appends valid batches").for_each_app(|app_id, group| {
                     for (time, value) in group {
                         *events.entry((app_id.to_owned(), time.0, value.0)).or_default() += 1;
                     }
@@ -90,13 +91,15 @@ impl FakeLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Partition>> {
-        self.partitions.lock().unwrap()
+        self.partitions.lock().expect("no test has panicked with the lock")
     }
 }
 
 impl Partition {
     fn apply(&mut self, bytes: &Bytes) -> DedupResults {
-        let Entry::Events(mut entry) = Entry::decode(bytes).unwrap() else { panic!("not events") };
+        let Entry::Events(mut entry) = Entry::decode(bytes).expect("ingestion appends valid entries") else {
+            panic!("not events")
+        };
         let key = (entry.edge, entry.edge_sequence);
         if let Some(results) = self.edges.get(&key) {
             return results.clone();
@@ -175,7 +178,7 @@ impl FakeLog {
             Some(Fault::Late(by)) => sleep(by).await,
             _ => {}
         }
-        Ok(postcard::to_allocvec(&results).unwrap().into())
+        Ok(postcard::to_allocvec(&results).expect("serializing to memory does not fail").into())
     }
 }
 
@@ -200,7 +203,7 @@ impl Entropy for Counting {
 pub fn environment() -> Environment {
     Environment {
         network: Arc::new(TcpNetwork),
-        disk: Arc::new(SystemDisk::new(std::env::temp_dir()).unwrap()),
+        disk: Arc::new(SystemDisk::new(std::env::temp_dir()).expect("the temporary directory is usable")),
         clock: WallClock::new(Noon),
         entropy: Arc::new(Counting(AtomicU64::new(1))),
         tasks: Tasks::new(Arc::new(ThreadPool::default())),
@@ -209,5 +212,5 @@ pub fn environment() -> Environment {
 
 /// A permit of a budget that nobody else uses.
 pub fn permit() -> Permit {
-    Admission::new(1 << 30, 1 << 20, Level::default()).admit().unwrap()
+    Admission::new(1 << 30, 1 << 20, Level::default()).admit().expect("a new budget is unused")
 }

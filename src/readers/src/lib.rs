@@ -1,16 +1,19 @@
-//! Reads the files that people have: finds out from the first bytes what an input is, and makes events of it.
+//! Parses events from every supported input format, and detects the format from the first bytes.
 //!
-//! ```text
-//!  head ─▶ recognise ─▶ Plan: stages and a Layout
+//! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`. [`TextReader`] parses a whole body of it with
+//! the parsers in [`ndjson`]. Any other input takes these steps:
 //!
-//!  bytes ─▶ stages: UTF-16, line ends, JSON values, OTLP, XML, Gatling, rows of a table ─▶ one record a line
-//!  lines ─▶ Layout: table, objects, access log, Gatling ─▶ cells ─▶ Rules: app, time, number ─▶ events
-//! ```
+//! | step | module | result |
+//! |---|---|---|
+//! | [`recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
+//! | stages rewrite the stream (UTF-16, line ends, JSON arrays, XML) | `stages`, `formats` | one record per line |
+//! | the layout splits each line (table, JSON object, access log) | `layout`, `formats` | cells |
+//! | rules parse the cells as the user's [`Mapping`] says | `cells` | events and [`Rejections`] |
 //!
-//! Stages run in order over the whole input, in bounded memory. A layout has no state, so pieces of lines can be read in parallel, and
-//! again with the same result. Nothing here opens a file or asks a clock: nodes and the command line use it alike.
+//! Stages run in order over the whole input, in bounded memory. A layout has no state, so chunks of lines can be parsed in parallel, and
+//! parsing a chunk again gives the same result. This crate opens no files and reads no clock, so nodes and the command line share it.
 //!
-//! What could mean two things is refused with a message that names both, and the option that decides.
+//! Ambiguous input is rejected with a message that names both interpretations and the option that selects one.
 
 mod cells;
 mod detect;
@@ -23,10 +26,10 @@ pub mod ndjson;
 mod reason;
 mod rejections;
 mod stages;
-pub mod syntax;
+mod syntax;
 #[cfg(test)]
 mod tests;
-pub mod text;
+mod text;
 
 pub use detect::unsupported::{PARQUET_MAGIC, compression_of};
 pub use detect::{
@@ -40,3 +43,5 @@ pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;
+pub use syntax::BYTE_ORDER_MARK;
+pub use text::TextReader;

@@ -9,7 +9,7 @@ use crate::request::BatchTooLarge;
 use crate::{authorization, body};
 use bytes::Bytes;
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch};
-use hourmark_readers::syntax::BYTE_ORDER_MARK;
+use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
     Encoded, Encoding, Format, HELD_BYTES_MAX, Layout, Mapping, OptionStyle, PARQUET_MAGIC, Plan,
     REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise, recognise_lines,

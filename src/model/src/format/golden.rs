@@ -9,13 +9,13 @@ fn path(name: &str) -> PathBuf {
 /// Checks that `bytes` are the committed image. With `UPDATE_GOLDEN` set, writes them there first.
 pub fn check(name: &str, bytes: &[u8]) {
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        std::fs::create_dir_all(path("")).unwrap();
-        std::fs::write(path(name), bytes).unwrap();
+        std::fs::create_dir_all(path("")).expect("the folder of golden files is writable");
+        std::fs::write(path(name), bytes).expect("the golden file is writable");
     }
     assert_eq!(bytes, read(name), "the layout of {name} has changed; UPDATE_GOLDEN=1 writes it anew");
 }
 
 /// The committed image.
 pub fn read(name: &str) -> Vec<u8> {
-    std::fs::read(path(name)).unwrap()
+    std::fs::read(path(name)).unwrap_or_else(|error| panic!("reading the golden file {name}: {error}"))
 }

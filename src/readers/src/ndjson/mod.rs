@@ -2,9 +2,9 @@
 //!
 //! Three parsers, the fastest first. Each leaves the lines that it does not handle to the next:
 //!
-//! 1. [`template`]: lines that differ from the line before them only in the three values.
-//! 2. [`fast`]: the three fields in any order, with plain strings and numbers. It allocates nothing.
-//! 3. [`exact`]: all of JSON, with `serde_json`. Only this parser refuses lines.
+//! 1. `template`: lines that differ from the line before them only in the three values.
+//! 2. `fast`: the three fields in any order, with plain strings and numbers. It allocates nothing.
+//! 3. `exact`: all of JSON, with `serde_json`. Only this parser rejects lines.
 //!
 //! Whatever a fast parser reads, the exact one reads alike (tested on mutated lines).
 

@@ -2,9 +2,9 @@
 
 use crate::http::Problem;
 use axum::http::StatusCode;
-use hourmark_ingest::admission::Overloaded;
-use hourmark_ingest::append::AppendError;
-use hourmark_ingest::body::DecompressError;
+use hourmark_ingest::AppendError;
+use hourmark_ingest::DecompressError;
+use hourmark_ingest::Overloaded;
 use hourmark_ingest::intake::Error;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! `POST /v1/events`.
 
 mod description;
-pub mod errors;
+mod errors;
 mod headers;
 mod parameters;
 mod receive;

@@ -5,7 +5,7 @@ use crate::http::Problem;
 use axum::body::Body;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use hourmark_ingest::admission::Permit;
+use hourmark_ingest::Permit;
 use hourmark_ingest::intake::Intake;
 use http_body_util::BodyExt;
 use std::time::Duration;

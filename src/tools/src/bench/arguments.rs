@@ -50,44 +50,44 @@ storing and aggregating together: the fairest number where other work shares the
 )]
 pub struct Arguments {
     #[command(subcommand)]
-    pub command: Option<Command>,
+    pub(super) command: Option<Command>,
     #[command(flatten)]
-    pub connection: Connection,
+    pub(super) connection: Connection,
     #[command(flatten)]
-    pub spawn: Spawn,
+    pub(super) spawn: Spawn,
     #[command(flatten)]
-    pub workload: Workload,
+    pub(super) workload: Workload,
     /// Send the events of this file (NDJSON, plain or compressed) instead of made-up ones. The cluster must not have its apps
     /// yet: what they had before would count as wrong answers
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
-    pub replay: Option<PathBuf>,
+    pub(super) replay: Option<PathBuf>,
     /// Write the events as NDJSON into this file instead of sending them, to measure something else with them
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "replay")]
-    pub save: Option<PathBuf>,
+    pub(super) save: Option<PathBuf>,
     /// How events are written
     #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = BodyFormat::Ndjson)]
-    pub body_format: BodyFormat,
+    pub(super) body_format: BodyFormat,
     /// Events of one request [default: 50k lines, or 150k events in binary; 10k at a --rate]
     #[arg(long, value_name = "NUMBER", value_parser = request_events)]
-    pub request_events: Option<usize>,
+    pub(super) request_events: Option<usize>,
     /// Connections, each with one request at a time
     #[arg(long, value_name = "NUMBER", default_value_t = CONNECTIONS, value_parser = clap::value_parser!(u16).range(1..=1024))]
-    pub connections: u16,
+    pub(super) connections: u16,
     /// Send this many events a second, even if answers are late [default: as many as are acked]
     #[arg(long, value_name = "EVENTS", value_parser = rate)]
-    pub rate: Option<u64>,
+    pub(super) rate: Option<u64>,
     /// Events that are sent, but not measured, before the others, in whole requests [default: four requests of each connection,
     /// but no less than a tenth and no more than a half of the others; of a file its first tenth]
     #[arg(long, value_name = "NUMBER", value_parser = count)]
-    pub warm_up: Option<u64>,
+    pub(super) warm_up: Option<u64>,
     /// Send without producer and sequence: cheaper by a round trip where there are several partitions, but not safe to repeat
     #[arg(long)]
-    pub anonymous: bool,
+    pub(super) anonymous: bool,
     /// Do not compare the answers with what was sent
     #[arg(long)]
-    pub no_verify: bool,
+    pub(super) no_verify: bool,
     #[command(flatten)]
-    pub output: Output,
+    pub(super) output: Output,
 }
 
 #[derive(Debug, clap::Subcommand)]

@@ -27,45 +27,45 @@ Examples:
 pub struct Arguments {
     /// The seed of a run; `A..B` runs all seeds from A to B
     #[arg(long, value_name = "N|A..B", default_value = "1")]
-    pub seed: Seeds,
+    pub(super) seed: Seeds,
     /// Which kind of run, see --list; `all` runs each of them
     #[arg(long, value_name = "NAME", default_value = SCENARIOS[0].name, value_parser = scenario, conflicts_with = "schedule")]
-    pub scenario: String,
+    pub(super) scenario: String,
     /// Run the plan of a file instead; --save writes one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "runs"])]
-    pub schedule: Option<PathBuf>,
+    pub(super) schedule: Option<PathBuf>,
     /// Number of seeds to run, from --seed on
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub runs: u64,
+    pub(super) runs: u64,
     /// Number of runs at the same time [default: one for each core]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=256))]
-    pub jobs: Option<u64>,
+    pub(super) jobs: Option<u64>,
     /// Number of nodes [default: that of the scenario]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=7))]
-    pub nodes: Option<u64>,
+    pub(super) nodes: Option<u64>,
     /// List all scenarios, invariants and situations
     #[arg(long)]
-    pub list: bool,
+    pub(super) list: bool,
     /// Remove faults as long as the run still fails, and write the rest to a file
     #[arg(long, conflicts_with_all = ["html", "trace", "check_determinism"])]
-    pub shrink: bool,
+    pub(super) shrink: bool,
     /// Run each seed twice and compare the traces
     #[arg(long, conflicts_with_all = ["html", "trace", "save"])]
-    pub check_determinism: bool,
+    pub(super) check_determinism: bool,
     /// Write the plan of the run, with all faults, to a file
     #[arg(long, value_name = "FILE")]
-    pub save: Option<PathBuf>,
+    pub(super) save: Option<PathBuf>,
     /// Write a timeline of the run, as an HTML page
     #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
+    pub(super) html: Option<PathBuf>,
     /// Write the whole trace of the run to a file
     #[arg(long, value_name = "FILE")]
-    pub trace: Option<PathBuf>,
+    pub(super) trace: Option<PathBuf>,
     /// Print every step to stderr
     #[arg(short, long)]
-    pub verbose: bool,
+    pub(super) verbose: bool,
     #[command(flatten)]
-    pub output: Output,
+    pub(super) output: Output,
 }
 
 impl Arguments {

@@ -26,7 +26,7 @@ impl FileHours {
             Input::open(Some(path), fields, None).map_err(|failure| Failure { exit: Exit::Usage, ..failure })?;
         let (mut chunker, mut found) = (Chunker::new(input.lines, CHUNK_BYTES), FileHours::default());
         let failed = |error| Failure::new(Exit::Usage, format!("reading {}: {error}", path.display()));
-        while let Some(piece) = chunker.next().map_err(failed)? {
+        while let Some(piece) = chunker.next_piece().map_err(failed)? {
             if let Piece::Body(body) = piece {
                 input.plan.layout.for_each(&body.bytes, &mut |_, app, time, _| found.add(app, time.hour()));
             }

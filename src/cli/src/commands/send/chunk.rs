@@ -92,7 +92,7 @@ impl<R: Read> Chunker<R> {
     }
 
     /// Cuts off the next piece; `None` at the end of the stream.
-    pub fn next(&mut self) -> io::Result<Option<Piece>> {
+    pub fn next_piece(&mut self) -> io::Result<Option<Piece>> {
         self.fill(self.body_bytes)?;
         if self.rest.is_empty() {
             return Ok(None);
@@ -202,7 +202,7 @@ mod tests {
 
     fn pieces(input: &[u8], body_bytes: usize, step: usize) -> Vec<Piece> {
         let mut chunker = Chunker::new(Dribble(input, step), body_bytes);
-        std::iter::from_fn(|| chunker.next().unwrap()).collect()
+        std::iter::from_fn(|| chunker.next_piece().unwrap()).collect()
     }
 
     fn body(bytes: &[u8], first_line: u64, lines: u64) -> Piece {
@@ -270,9 +270,9 @@ mod tests {
     #[test]
     fn whole_lines_of_a_live_pipe_do_not_wait_and_the_cut_can_be_repeated() {
         let mut live = Chunker::new(Paused(b"a\nb\nc"), 100);
-        assert_eq!((live.next().unwrap(), live.is_cut_by_time()), (Some(body(b"a\nb\n", 1, 2)), true));
+        assert_eq!((live.next_piece().unwrap(), live.is_cut_by_time()), (Some(body(b"a\nb\n", 1, 2)), true));
         let mut again = Chunker::new(&b"a\nb\ncc\nd\n"[..], 100).cutting_before(&[1, live.next_line()]);
-        let pieces: Vec<_> = std::iter::from_fn(|| again.next().unwrap()).collect();
+        let pieces: Vec<_> = std::iter::from_fn(|| again.next_piece().unwrap()).collect();
         assert_eq!(pieces, [body(b"a\nb\n", 1, 2), body(b"cc\nd\n", 3, 2)]);
     }
 

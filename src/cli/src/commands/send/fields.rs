@@ -43,6 +43,7 @@ fn app(text: &str) -> Result<String, String> {
 }
 
 impl Fields {
+    /// Converts the flags to reader options. Error messages of the readers then name flags, not HTTP parameters.
     pub fn mapping(&self) -> Mapping {
         let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
         Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: OptionStyle::Flags }

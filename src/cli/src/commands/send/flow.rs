@@ -143,7 +143,7 @@ impl Flow<'_> {
         let tasks = self.sender.tasks.clone();
         Box::pin(async move {
             let cut = move || {
-                let piece = chunker.next();
+                let piece = chunker.next_piece();
                 (chunker, piece)
             };
             tasks.blocking(cut).await

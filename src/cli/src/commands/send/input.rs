@@ -23,6 +23,7 @@ const PIPED_PARQUET_BYTES_MAX: u64 = 256 << 20;
 pub struct Input {
     /// One record a line.
     pub lines: Box<dyn Read + Send>,
+    /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
     /// See [`Source::position`].
     pub position: Arc<AtomicU64>,

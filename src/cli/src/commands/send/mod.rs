@@ -24,9 +24,9 @@ mod report;
 mod sender;
 mod source;
 
-pub use chunk::{Chunker, Piece};
-pub use fields::Fields;
-pub use input::Input;
+pub(crate) use chunk::{Chunker, Piece};
+pub(crate) use fields::Fields;
+pub(crate) use input::Input;
 pub use source::Source;
 
 use crate::body_format::BodyFormat;

@@ -1,4 +1,4 @@
-//! What `hourmark send` prints: progress while it runs, refused lines, and the totals at the end.
+//! What `hourmark send` prints: progress while it runs, rejected lines, and the totals at the end.
 
 use super::advice::RUNS_MAX;
 use super::chunk::Body;
@@ -16,13 +16,13 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How many refused lines are shown on a terminal; more would push everything else off the screen.
+/// How many rejected lines are shown on a terminal; more would push everything else off the screen.
 const SHOWN_MAX: u64 = 20;
 
-/// Why a well-formed event is refused by a node's clock or the retention.
+/// Why a well-formed event is rejected by a node's clock or the retention.
 const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOfRange, Reason::Expired];
 
-/// Prints progress, warnings and refused lines.
+/// Prints progress, warnings and rejected lines.
 pub struct Report {
     bar: ProgressBar,
     is_terminal: bool,
@@ -112,7 +112,7 @@ impl Report {
         self.bar.set_message(format!("{events} events, {:.0}/s{rejected}", rate(events, self.bar.elapsed())));
     }
 
-    /// Prints refused lines.
+    /// Prints rejected lines.
     pub fn rejected(&mut self, errors: &[LineError]) -> Outcome {
         for error @ LineError { line, code, message } in errors {
             self.rejected.iter_mut().for_each(|lines| lines.push(*line));
@@ -135,17 +135,17 @@ impl Report {
             .try_for_each(Written::flush)
     }
 
-    /// The numbers of the refused lines, unless they are too many.
+    /// The numbers of the rejected lines, unless they are too many.
     pub fn rejected_line_numbers(&self) -> Option<Lines> {
         self.rejected.clone()
     }
 
-    /// Whether a line was refused that may count, unchanged, at another time.
+    /// Whether a line was rejected that may count, unchanged, at another time.
     pub fn is_any_rejected_for_time(&self) -> bool {
         self.is_any_rejected_for_time
     }
 
-    /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.
+    /// Ends the report and returns the totals as text for stdout. Prints how many rejected lines were not shown.
     pub fn finish(self, ledger: &Ledger, producer: &str, format: Format) -> String {
         self.bar.finish_and_clear();
         if self.is_terminal && self.shown > SHOWN_MAX {

@@ -21,6 +21,7 @@ pub struct Source {
     pub position: Arc<AtomicU64>,
     /// Length before decompression, of a regular file with a name.
     pub length: Option<u64>,
+    /// Whether `reader` decompresses gzip or zstd, so that its bytes differ from those of the file.
     pub is_compressed: bool,
 }
 
