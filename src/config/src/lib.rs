@@ -1,8 +1,10 @@
-//! The settings of a node: where their values come from, and whether they fit together.
+//! The settings of a node: their sources, defaults and validation.
 //!
-//! A setting has one name in four spellings: `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the
-//! command line, `HOURMARK_MAX_FUTURE` in the environment. The first value that is found counts, in the order flag,
-//! environment, file, default. The help of `hourmark start` and `docs/reference/configuration.md` are printed from [`SETTINGS`].
+//! Each setting has one name, which is spelled `max_future` in `hourmark.toml` and in [`Config`], `--max-future` on the command line,
+//! and `HOURMARK_MAX_FUTURE` in the environment. A flag overrides the environment, which overrides the file, which overrides the default.
+//!
+//! [`SETTINGS`] describes every setting. The help of `hourmark start` and `docs/reference/configuration.md` are generated from it. To add a setting,
+//! add a field to [`Config`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
 
 mod memory;
 mod setting;
@@ -252,7 +254,7 @@ fn is_unspecified(address: &str) -> bool {
 pub fn documentation() -> String {
     let mut page = String::from(
         "# Configuration\n\n\
-         <!-- Printed from src/config; `UPDATE=1 cargo test -p hourmark --lib configuration_page` rewrites it. -->\n\n\
+         <!-- Printed from src/config.rs; `UPDATE=1 cargo test -p hourmark --lib configuration_page` rewrites it. -->\n\n\
          Every setting of a node can be given in four places. The first that is there wins:\n\n\
          1. a flag of `hourmark start`: `--max-future 30m`\n\
          2. an environment variable: `HOURMARK_MAX_FUTURE=30m`\n\

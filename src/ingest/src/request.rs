@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{EventTime, TimeLimits, slot_of};
 use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+use hourmark_readers::TextReader;
 use hourmark_readers::ndjson::check_time;
-use hourmark_readers::text::TextReader;
 use hourmark_readers::{Expired, Format, Reason, Rejections};
 use std::collections::BTreeSet;
 
@@ -30,6 +30,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// The number of events in all parts.
+    pub(crate) fn event_count(&self) -> u64 {
+        self.partitions.iter().map(|part| u64::from(part.events)).sum()
+    }
+
     /// The time of its oldest event.
     pub fn oldest(&self) -> Option<EventTime> {
         self.partitions.iter().filter_map(|part| Batch::decode(&part.batch).ok()?.times().min()).min()
@@ -98,11 +103,11 @@ impl Request {
         let partition_of = |app_id: &str| slots[usize::from(slot_of(app_id))].0;
         let (batches, rejections) = match format {
             Format::Lines => {
-                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_lines(body);
+                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_lines(body);
                 (builder.finish_by(partition_of), rejections)
             }
             Format::Json => {
-                let rejections = TextReader::new(builder, limits, on_block).refusing(expired).read_json(body);
+                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_json(body);
                 (builder.finish_by(partition_of), rejections)
             }
             Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
@@ -123,7 +128,7 @@ impl Request {
 type Batches = Vec<(u16, u32, Bytes)>;
 
 /// The result for a body that is refused as a whole.
-fn refused(reason: Reason) -> (Batches, Rejections) {
+fn rejected(reason: Reason) -> (Batches, Rejections) {
     let mut rejections = Rejections::default();
     rejections.add(1, reason, "");
     (Vec::new(), rejections)
@@ -139,23 +144,23 @@ fn read_batch(
     if body.is_empty() {
         return (Vec::new(), Rejections::default());
     }
-    let Ok(batch) = Batch::decode(body) else { return refused(Reason::InvalidBatch) };
+    let Ok(batch) = Batch::decode(body) else { return rejected(Reason::InvalidBatch) };
     if batch.times().all(|time| check_time(&limits, time.0).is_ok() && !expired.may_contain(time)) {
         return (batch.split_by(partition_of, |_, _| true), Rejections::default());
     }
-    let refusal = |app: &str, time: EventTime| {
+    let rejection = |app: &str, time: EventTime| {
         check_time(&limits, time.0).err().or(expired.contains(app.as_bytes(), time).then_some(Reason::Expired))
     };
     let (mut rejections, mut number) = (Rejections::default(), 0);
     batch.for_each_app(|app, events| {
         for (time, _) in events {
             number += 1;
-            if let Some(reason) = refusal(app, *time) {
+            if let Some(reason) = rejection(app, *time) {
                 rejections.add(number, reason, app);
             }
         }
     });
-    (batch.split_by(partition_of, |app, time| refusal(app, time).is_none()), rejections)
+    (batch.split_by(partition_of, |app, time| rejection(app, time).is_none()), rejections)
 }
 
 #[cfg(test)]
@@ -163,12 +168,6 @@ mod tests {
     use super::*;
     use hourmark_model::domain::{EventTime, ResponseTime, SLOTS};
     use hourmark_readers::REJECTIONS_LISTED_MAX;
-
-    impl Request {
-        fn events(&self) -> u64 {
-            self.partitions.iter().map(|part| u64::from(part.events)).sum()
-        }
-    }
 
     fn line(app_id: &str, time: u64, response_time: u64) -> String {
         let time = EventTime(time);
@@ -201,11 +200,11 @@ mod tests {
         }
         let batch = batch.finish();
         let limits = TimeLimits { latest: EventTime(1200), ..TimeLimits::NONE };
-        for (limits, refused) in [(TimeLimits::NONE, 0), (limits, 99)] {
+        for (limits, rejected) in [(TimeLimits::NONE, 0), (limits, 99)] {
             let of = |body: &[u8], format| Request::read(body, format, limits, &slots(4)).unwrap();
             let (from_text, from_batch) = (of(text.join("\n").as_bytes(), Format::Lines), of(&batch, Format::Batch));
             assert_eq!(from_batch.partitions, from_text.partitions);
-            assert_eq!((from_batch.rejections.count, from_text.rejections.count), (refused, refused));
+            assert_eq!((from_batch.rejections.count, from_text.rejections.count), (rejected, rejected));
         }
         let request = Request::read(&batch, Format::Batch, limits, &slots(4)).unwrap();
         let (number, reason) = request.rejections.listed[0];
@@ -234,7 +233,7 @@ mod tests {
     fn each_event_goes_to_the_partition_of_its_app() {
         let lines: Vec<String> = (0..100).map(|i| line(&format!("app-{}", i % 10), i, i)).collect();
         let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
-        assert_eq!(request.events(), 100);
+        assert_eq!(request.event_count(), 100);
         assert_eq!(request.rejections, Rejections::default());
         let mut seen = 0;
         for part in &request.partitions {
@@ -254,7 +253,7 @@ mod tests {
         let bad = REJECTIONS_LISTED_MAX + 50;
         let body = format!("{}\n{}\n{}", line("a", 0, 1), "x\n".repeat(bad), line("a", 0, 1));
         let request = read(&body, Format::Lines, 4).unwrap();
-        assert_eq!((request.events(), request.rejections.count), (2, bad as u64));
+        assert_eq!((request.event_count(), request.rejections.count), (2, bad as u64));
         let expected: Vec<_> = (0..REJECTIONS_LISTED_MAX as u64).map(|line| (line + 2, Reason::InvalidJson)).collect();
         assert!(request.rejections.listed == expected);
     }
@@ -283,7 +282,7 @@ mod tests {
                 Request::read_with(builder, &body, format, TimeLimits::NONE, Expired::default(), &slots(4), on_block)
                     .unwrap();
             assert!(shown == body, "{format:?} of {events}");
-            assert_eq!(request.events(), events);
+            assert_eq!(request.event_count(), events);
         }
     }
 
@@ -292,9 +291,9 @@ mod tests {
         let text = |number: u64| if number.is_multiple_of(700) { "x".to_owned() } else { line("a", number, number) };
         let lines: Vec<String> = (1..=5000).map(text).collect();
         let request = read(&lines.join("\n"), Format::Lines, 4).unwrap();
-        assert_eq!(request.events(), 4993);
-        let refused: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
-        assert_eq!(request.rejections.listed, refused);
+        assert_eq!(request.event_count(), 4993);
+        let rejected: Vec<_> = (1..=7).map(|times| (times * 700, Reason::InvalidJson)).collect();
+        assert_eq!(request.rejections.listed, rejected);
     }
 
     #[test]
@@ -309,10 +308,10 @@ mod tests {
     fn a_builder_carries_nothing_over() {
         let (mut builder, limits, slots) = (BatchBuilder::default(), TimeLimits::NONE, slots(4));
         let long: Vec<String> = (0..300).map(|i| line(&format!("long-{i}"), i, i)).collect();
-        let (long, flawed) = (long.join("\n"), format!("[{},", line("a", 0, 1)));
+        let (long, malformed) = (long.join("\n"), format!("[{},", line("a", 0, 1)));
         let short = format!("{}\n{}", line("a", 7, 1), line("long-3", 8, 2));
         for (body, format) in
-            [(&long, Format::Lines), (&short, Format::Lines), (&flawed, Format::Json), (&short, Format::Lines)]
+            [(&long, Format::Lines), (&short, Format::Lines), (&malformed, Format::Json), (&short, Format::Lines)]
         {
             let again = Request::read_with(
                 &mut builder,
@@ -337,7 +336,7 @@ mod tests {
             &mut |_| {},
         )
         .unwrap();
-        assert_eq!(again.events(), 2);
+        assert_eq!(again.event_count(), 2);
     }
 
     #[test]
@@ -346,7 +345,7 @@ mod tests {
         let body = lines.join("\n");
         assert!(body.len() < 16 << 20);
         assert!(read(&body, Format::Lines, 1).unwrap_err().bytes > BATCH_BYTES_MAX);
-        assert_eq!(read(&body, Format::Lines, 4).unwrap().events(), 50_000);
+        assert_eq!(read(&body, Format::Lines, 4).unwrap().event_count(), 50_000);
     }
 
     #[test]
@@ -362,7 +361,7 @@ mod tests {
             body.push('\n');
         }
         let request = read(&body, Format::Lines, 1).unwrap();
-        assert!(request.events() > 170_000);
+        assert!(request.event_count() > 170_000);
         assert!(request.partitions[0].batch.len() < BATCH_BYTES_MAX);
     }
 }

@@ -2,7 +2,8 @@
 
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use crate::cells::number::Marks;
-use crate::cells::rules::{APP, Cells, KIND, RowError, Rules, shown};
+use crate::cells::record::{APP, Cells, KIND, shown};
+use crate::cells::rules::{RowError, Rules};
 use crate::detect::columns::Choice;
 use crate::formats::access_log::AccessLog;
 use crate::formats::gatling;
@@ -230,7 +231,7 @@ impl Mapped {
                 Ok(Some(cells)) if self.is_request(&cells) => cells,
                 Ok(_) => continue,
                 Err(row_error) => {
-                    self.refuse(&mut rejections, number, line, b"", row_error);
+                    self.reject(&mut rejections, number, line, b"", row_error);
                     continue;
                 }
             };
@@ -238,13 +239,13 @@ impl Mapped {
             let added = rules.read(&cells, &mut last_day).and_then(|(time, value)| {
                 if value >= AMBIGUOUS_MIN || !sink.add_known(app, time, value) {
                     let app = self.app(app, &mut rejections)?;
-                    rejections.error(&app, value);
+                    rejections.warn_if_implausible(&app, value);
                     sink.add(number, &app, time, value);
                 }
                 Ok(())
             });
             if let Err(row_error) = added {
-                self.refuse(&mut rejections, number, line, app, row_error);
+                self.reject(&mut rejections, number, line, app, row_error);
             }
         }
         rejections
@@ -277,7 +278,7 @@ impl Mapped {
     }
 
     #[cold]
-    fn refuse(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
+    fn reject(&self, rejections: &mut Rejections, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
         if !matches!(&self.shape, Shape::Table(table) if table.is_no_row(line)) {
             rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
         }

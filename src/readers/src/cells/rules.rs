@@ -3,6 +3,7 @@
 use super::date;
 use super::number::NumberError;
 use super::number::{self, Marks};
+use super::record::{APP, CLOCK, Cells, KIND, TIME, VALUE, shown};
 use super::time::TimeError;
 use super::time::{LastDay, Times};
 use crate::detect::columns::Choice;
@@ -11,19 +12,6 @@ use crate::stages::encoding::text;
 use crate::{Field, Reason};
 use hourmark_model::domain::{EventTime, ResponseTime};
 use std::borrow::Cow;
-
-/// The text of a field; empty if the record has none.
-pub type Cell<'a> = Cow<'a, [u8]>;
-
-/// The fields of a record that matter, by the constants below.
-pub type Cells<'a> = [Cell<'a>; 5];
-pub const APP: usize = 0;
-pub const TIME: usize = 1;
-/// The time of day, where [`TIME`] has the date alone.
-pub const CLOCK: usize = 2;
-pub const VALUE: usize = 3;
-/// What tells requests from other records.
-pub const KIND: usize = 4;
 
 /// Why a record is no event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,14 +26,6 @@ impl RowError {
     }
 }
 
-/// A user's text for a message: in quotes, without control characters, and not too long.
-pub fn shown(text: &str) -> String {
-    const LETTERS_MAX: usize = 60;
-    let start: String =
-        text.chars().take(LETTERS_MAX).map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
-    format!("\"{start}{}\"", if text.chars().nth(LETTERS_MAX).is_some() { "…" } else { "" })
-}
-
 /// How the cells of one input are read.
 #[derive(Debug, Clone)]
 pub struct Rules {
@@ -57,7 +37,7 @@ pub struct Rules {
     pub times: Times,
     pub marks: Marks,
     unit: Option<Unit>,
-    voice: OptionStyle,
+    option_style: OptionStyle,
 }
 
 impl Rules {
@@ -69,7 +49,7 @@ impl Rules {
             times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
             marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
-            voice: mapping.voice,
+            option_style: mapping.voice,
         }
     }
 
@@ -109,7 +89,7 @@ impl Rules {
     fn time_error(&self, cells: &Cells<'_>, error: TimeError) -> RowError {
         match cells[TIME].is_empty() {
             true => self.missing(Field::Timestamp, TIME),
-            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.voice),
+            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.option_style),
         }
     }
 
@@ -119,15 +99,16 @@ impl Rules {
             _ if cell.is_empty() => return self.missing(Field::ResponseTime, VALUE),
             NumberError::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
             NumberError::AmbiguousDecimalMark => {
-                let option = self.voice.option("decimal", "point|comma");
+                let option = self.option_style.option("decimal", "point|comma");
                 (
                     Reason::BadResponseTime,
                     format!("may have a decimal mark or one for thousands: say which with {option}"),
                 )
             }
-            NumberError::NoUnit => {
-                (Reason::BadResponseTime, format!("has no unit: give {}", self.voice.option("unit", "s|ms|us|ns")))
-            }
+            NumberError::NoUnit => (
+                Reason::BadResponseTime,
+                format!("has no unit: give {}", self.option_style.option("unit", "s|ms|us|ns")),
+            ),
             NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
             NumberError::Invalid(reason) => (reason, "is more than 1e11 ms".to_owned()),
         };
@@ -171,7 +152,7 @@ fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<
     Some(items.all(|item| item == first).then_some(first))
 }
 
-fn time_error(name: &str, time: &str, error: TimeError, voice: OptionStyle) -> RowError {
+fn time_error(name: &str, time: &str, error: TimeError, option_style: OptionStyle) -> RowError {
     let write = "write it like 2026-11-22T20:15:03Z";
     let (reason, why) = match error {
         TimeError::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
@@ -195,15 +176,15 @@ fn time_error(name: &str, time: &str, error: TimeError, voice: OptionStyle) -> R
                 .to_owned(),
         ),
         TimeError::NoZone => {
-            let option = voice.option("timezone", "UTC");
+            let option = option_style.option("timezone", "UTC");
             (Reason::BadTimestamp, format!("has no zone: give it, such as {option}, Europe/Berlin or +01:00"))
         }
         TimeError::AmbiguousZone => {
-            let option = voice.option("timezone", "America/Chicago");
+            let option = option_style.option("timezone", "America/Chicago");
             (Reason::BadTimestamp, format!("has letters for its zone: give a zone that uses them, such as {option}"))
         }
         TimeError::AmbiguousDateOrder => {
-            let option = voice.option("date-order", "dmy|mdy");
+            let option = option_style.option("date-order", "dmy|mdy");
             (Reason::AmbiguousTimestamp, format!("may begin with the day or with the month: say which with {option}"))
         }
         TimeError::AmbiguousDst => (

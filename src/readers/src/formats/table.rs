@@ -4,7 +4,8 @@
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
 use crate::Reason;
-use crate::cells::rules::{Cell, Cells, RowError, TIME, VALUE, shown, time_of};
+use crate::cells::record::{Cell, Cells, TIME, VALUE, shown};
+use crate::cells::rules::{RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
 use crate::mapping::Mapping;
@@ -12,6 +13,9 @@ use crate::ndjson::LINE_BYTES_MAX;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
+
+/// The name of a table whose cells are separated by commas.
+pub const CSV_NAME: &str = "CSV";
 
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
@@ -222,7 +226,7 @@ impl Table {
     pub fn name(&self) -> &'static str {
         match self.separator {
             _ if self.is_w3c => "a W3C log",
-            b',' => "CSV",
+            b',' => CSV_NAME,
             b'\t' => "TSV",
             b';' => "CSV with semicolons",
             _ => "CSV with bars",

@@ -24,9 +24,9 @@ mod report;
 mod sender;
 mod source;
 
-pub use chunk::{Chunker, Piece};
-pub use fields::Fields;
-pub use input::Input;
+pub(crate) use chunk::{Chunker, Piece};
+pub(crate) use fields::Fields;
+pub(crate) use input::Input;
 pub use source::Source;
 
 use crate::body_format::BodyFormat;
@@ -38,7 +38,7 @@ use crate::process::{quoted, tell};
 use crate::signals::Signals;
 use bytes::Bytes;
 use cluster::environment::{Entropy as _, SystemEntropy, Tasks, ThreadPool};
-use flow::{Flow, SENT_BEFORE};
+use flow::{Abort, Flow};
 use hourmark_client::Client;
 use hourmark_model::domain::{ProducerId, format_bytes, parse_bytes};
 use hourmark_readers::ColumnsChange;
@@ -309,8 +309,11 @@ impl Run<'_> {
     }
 
     async fn send(&mut self, path: &Path, input: Input, stop: Option<Stop>) -> Outcome {
-        let (arguments, name, file) = (self.arguments, input::name_of(Some(path)), input.length.map(|_| path));
-        let (is_mapped, learned) = (!input.plan.layout.is_usual(), arguments.fields.with_learned(&input.plan.layout));
+        let arguments = self.arguments;
+        let name = input::name_of(Some(path));
+        let file = input.length.map(|_| path);
+        let is_mapped = !input.plan.layout.is_usual();
+        let learned = arguments.fields.with_learned(&input.plan.layout);
         if is_mapped && arguments.body_bytes > encode::LINES_BYTES_MAX {
             let max = format_bytes(encode::LINES_BYTES_MAX);
             return Err(Failure::new(
@@ -326,17 +329,22 @@ impl Run<'_> {
         let is_of_content = of_content.is_some();
         let named = arguments.producer.as_ref().map(|producer| producer.as_str().to_owned());
         self.producer = named.or(of_content).unwrap_or_else(new_producer);
-        let (sender, mut ledger) = (arguments.sender(self.client, self.producer.clone()), Ledger::default());
+        let sender = arguments.sender(self.client, self.producer.clone());
+        let mut ledger = Ledger::default();
         let one_of_several = (arguments.files.len() > 1).then(|| name.clone());
         self.report.begin(one_of_several, &input.plan.layout, input.length);
         let flow = Flow { sender: &sender, arguments, name: &name, is_of_content, stop };
         let change = input.change.clone();
         let outcome = flow.run(input, &mut self.signals, &mut ledger, &mut self.report).await;
         self.all.add(&ledger);
-        self.report.refused(&ledger.remaining())?;
-        if let Err(failure) = outcome {
-            self.advice.extend((!failure.message.ends_with(SENT_BEFORE)).then(|| flow.how_to_continue(&ledger)));
-            return Err(failure);
+        self.report.rejected(&ledger.remaining())?;
+        match outcome {
+            Ok(()) => {}
+            Err(Abort::SentBefore(failure)) => return Err(failure),
+            Err(Abort::Resumable(failure)) => {
+                self.advice.push(flow.how_to_continue(&ledger));
+                return Err(failure);
+            }
         }
         if arguments.lines.is_some() && ledger.totals == Totals::default() {
             return Err(Failure::new(Exit::Usage, format!("{name} has none of the lines that --lines names")));
@@ -366,7 +374,7 @@ impl Run<'_> {
         let arguments = self.arguments;
         let in_file = arguments.rejects.as_ref().filter(|_| arguments.files.len() < 2);
         let in_file = in_file.map(|path| quoted(&format!("@{}", path.display())));
-        let refused = self.report.refused_lines().map(|lines| lines.to_string()).or(in_file);
+        let rejected_line_numbers = self.report.rejected_line_numbers().map(|lines| lines.to_string()).or(in_file);
         let run = advice::Run {
             file,
             flags: arguments.fields.flags() + &arguments.connection.flags(),
@@ -374,12 +382,12 @@ impl Run<'_> {
             is_selected: arguments.lines.is_some(),
             is_resumed: arguments.resume_at > 0,
             totals: &ledger.totals,
-            refused: refused.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
+            rejected_line_numbers: rejected_line_numbers.filter(|_| ledger.unlisted == 0 && arguments.resume_at == 0),
             as_they_were: arguments
                 .rejected_lines
                 .as_deref()
                 .map(|path| (path, learned.flags() + &arguments.connection.flags())),
-            is_any_refused_for_time: self.report.is_any_refused_for_time(),
+            is_any_rejected_for_time: self.report.is_any_rejected_for_time(),
         };
         self.advice.extend(run.advice());
     }

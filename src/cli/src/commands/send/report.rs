@@ -1,4 +1,4 @@
-//! What `hourmark send` prints: progress while it runs, refused lines, and the totals at the end.
+//! What `hourmark send` prints: progress while it runs, rejected lines, and the totals at the end.
 
 use super::advice::RUNS_MAX;
 use super::chunk::Body;
@@ -16,13 +16,13 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How many refused lines are shown on a terminal; more would push everything else off the screen.
+/// How many rejected lines are shown on a terminal; more would push everything else off the screen.
 const SHOWN_MAX: u64 = 20;
 
-/// Why a well-formed event is refused by a node's clock or the retention.
+/// Why a well-formed event is rejected by a node's clock or the retention.
 const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOfRange, Reason::Expired];
 
-/// Prints progress, warnings and refused lines.
+/// Prints progress, warnings and rejected lines.
 pub struct Report {
     bar: ProgressBar,
     is_terminal: bool,
@@ -37,8 +37,8 @@ pub struct Report {
     /// The name of the current input, if there are several.
     input: Option<String>,
     /// Of the current input; `None` once they are too many.
-    refused: Option<Lines>,
-    is_any_refused_for_time: bool,
+    rejected: Option<Lines>,
+    is_any_rejected_for_time: bool,
 }
 
 /// The totals of a run, as they are printed.
@@ -64,8 +64,8 @@ impl Report {
             shown: 0,
             warned: Vec::new(),
             input: None,
-            refused: None,
-            is_any_refused_for_time: false,
+            rejected: None,
+            is_any_rejected_for_time: false,
         }
     }
 
@@ -76,7 +76,7 @@ impl Report {
             self.bar = bar(length);
         }
         self.as_they_were.iter_mut().for_each(|file| file.layout = layout.clone());
-        (self.input, self.refused, self.is_any_refused_for_time) = (name, Some(Lines::default()), false);
+        (self.input, self.rejected, self.is_any_rejected_for_time) = (name, Some(Lines::default()), false);
     }
 
     /// Notes the receipt for a body in the ledger, and prints what there is to say. `position`: bytes of the input that were sent.
@@ -96,9 +96,9 @@ impl Report {
             }
         }
         self.as_they_were.iter_mut().for_each(|file| file.keep(body, &receipt.errors));
-        let refused = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
+        let rejected = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
         self.progress(position, &ledger.totals);
-        self.refused(&refused)
+        self.rejected(&rejected)
     }
 
     fn prefix(&self) -> String {
@@ -112,12 +112,12 @@ impl Report {
         self.bar.set_message(format!("{events} events, {:.0}/s{rejected}", rate(events, self.bar.elapsed())));
     }
 
-    /// Prints refused lines.
-    pub fn refused(&mut self, errors: &[LineError]) -> Outcome {
+    /// Prints rejected lines.
+    pub fn rejected(&mut self, errors: &[LineError]) -> Outcome {
         for error @ LineError { line, code, message } in errors {
-            self.refused.iter_mut().for_each(|lines| lines.push(*line));
-            self.refused.take_if(|lines| lines.runs() > RUNS_MAX);
-            self.is_any_refused_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
+            self.rejected.iter_mut().for_each(|lines| lines.push(*line));
+            self.rejected.take_if(|lines| lines.runs() > RUNS_MAX);
+            self.is_any_rejected_for_time |= FOR_TIME.iter().any(|reason| reason.code() == code);
             self.as_they_were.iter_mut().try_for_each(|file| file.write(*line))?;
             if let Some(file) = &mut self.reasons {
                 file.reason(error, self.input.as_deref())?;
@@ -135,17 +135,17 @@ impl Report {
             .try_for_each(Written::flush)
     }
 
-    /// The numbers of the refused lines, unless they are too many.
-    pub fn refused_lines(&self) -> Option<Lines> {
-        self.refused.clone()
+    /// The numbers of the rejected lines, unless they are too many.
+    pub fn rejected_line_numbers(&self) -> Option<Lines> {
+        self.rejected.clone()
     }
 
-    /// Whether a line was refused that may count, unchanged, at another time.
-    pub fn is_any_refused_for_time(&self) -> bool {
-        self.is_any_refused_for_time
+    /// Whether a line was rejected that may count, unchanged, at another time.
+    pub fn is_any_rejected_for_time(&self) -> bool {
+        self.is_any_rejected_for_time
     }
 
-    /// Ends the report and returns the totals as text for stdout. Prints how many refused lines were not shown.
+    /// Ends the report and returns the totals as text for stdout. Prints how many rejected lines were not shown.
     pub fn finish(self, ledger: &Ledger, producer: &str, format: Format) -> String {
         self.bar.finish_and_clear();
         if self.is_terminal && self.shown > SHOWN_MAX {
