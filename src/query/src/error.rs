@@ -2,7 +2,7 @@
 
 use crate::promql::PromqlError;
 use crate::read::replica::ReadError;
-use crate::response::AsOf;
+use crate::response::as_of::AsOf;
 use std::time::Duration;
 
 /// Why a question has no answer.

@@ -2,7 +2,7 @@
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
-use crate::response::Numbers;
+use crate::response::numbers::Numbers;
 use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
 use serde::Serialize;
 use utoipa::ToSchema;
