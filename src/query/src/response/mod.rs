@@ -4,7 +4,6 @@
 //! after it was serialized ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
-pub mod csv;
 pub mod hours_writer;
 pub mod milliseconds;
 pub(crate) mod numbers;

@@ -4,6 +4,7 @@
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
+mod csv;
 mod export;
 mod prometheus;
 mod respond;
@@ -21,6 +22,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
+use csv::Shape;
 use hourmark_model::domain::{AppId, Window};
 use hourmark_model::format::{AppSelection, HourSelection, Token};
 use hourmark_query::cache::responses::SerializedResponse;
@@ -30,7 +32,6 @@ use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
 use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
-use hourmark_query::response::csv::Shape;
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use respond::NotFound;

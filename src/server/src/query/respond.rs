@@ -1,5 +1,6 @@
 //! Turns what a question has found into a response, and counts it.
 
+use super::csv::{Shape, Table};
 use crate::http::{Problem, weight};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -12,7 +13,6 @@ use hourmark_query::execute::Query;
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::time_range::{Cut, Times};
 use hourmark_query::request::{Consistency, parse_quantiles};
-use hourmark_query::response::csv::{Shape, Table};
 use hourmark_query::response::{AsOf, HourResponse};
 use serde::Serialize;
 use std::time::Duration;

@@ -1,5 +1,6 @@
 //! `GET /v1/series`: an app, or several merged, step by step.
 
+use super::csv::Shape;
 use super::respond::{Exchange, refusal};
 use super::{app, consistency};
 use crate::access::Caller;
@@ -14,7 +15,6 @@ use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
 use hourmark_query::request::time_range::{RangeText, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
-use hourmark_query::response::csv::Shape;
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{Scan, filters};

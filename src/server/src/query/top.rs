@@ -1,6 +1,7 @@
 //! `GET /v1/top`: all apps of a range, ranked.
 
 use super::consistency;
+use super::csv::Shape;
 use super::respond::{Exchange, refusal};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
@@ -17,7 +18,6 @@ use hourmark_query::request::measures::{Measures, MeasuresText};
 use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
-use hourmark_query::response::csv::Shape;
 use hourmark_query::response::overview::{TopApp, TopResponse};
 use hourmark_query::scan::accumulator::{Ranking, Reduction};
 use hourmark_query::scan::{Scan, filters};

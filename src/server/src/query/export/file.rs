@@ -3,12 +3,12 @@
 use super::columnar::Parquet;
 use super::row::{Cell, Row};
 use crate::http::Problem;
+use crate::query::csv::text_cell;
 use hourmark_model::domain::{QuarterHour, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{AppRollups, Periods};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::Times;
-use hourmark_query::response::csv::text_cell;
 use hourmark_query::response::overview::Point;
 use serde::Serialize;
 
