@@ -1,9 +1,10 @@
 //! The JSON request and response types of the administrative routes.
 //!
 //! The server writes these types and the command line parses them, so the two cannot disagree. Fields that older versions do not send are
-//! optional when parsing.
+//! optional when parsing. [`csv`] is the CSV writer that both use.
 
 mod admin;
+pub mod csv;
 mod erasures;
 
 pub use admin::{

@@ -5,10 +5,11 @@ use crate::output;
 use crate::output::screen::Screen;
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::Clock;
-use crate::output::{Format, Output, Table, as_text, json, table};
+use crate::output::{Format, Output, Table, json, table};
 use crate::process::tell;
 use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
+use hourmark_api::csv::escape_formula;
 use hourmark_model::zone::Zone;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -64,7 +65,9 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 
 fn csv(apps: &[App]) -> String {
     let mut table = Table::new(["app_id", "first_hour", "last_hour"]);
-    table.rows.extend(apps.iter().map(|app| vec![as_text(&app.app_id), app.first_hour.clone(), app.last_hour.clone()]));
+    table.rows.extend(
+        apps.iter().map(|app| vec![escape_formula(&app.app_id), app.first_hour.clone(), app.last_hour.clone()]),
+    );
     table.to_csv()
 }
 

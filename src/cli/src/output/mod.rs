@@ -8,6 +8,7 @@ pub mod times;
 
 use super::failure::{Failure, Outcome};
 use comfy_table::{CellAlignment, presets};
+use hourmark_api::csv;
 use screen::Screen;
 use std::io::{ErrorKind, Write};
 use std::ops::Range;
@@ -104,27 +105,16 @@ impl Table {
 
     /// Formats it for programs: RFC 4180, but with line feeds.
     pub fn to_csv(&self) -> String {
-        let mut text = String::new();
-        for row in std::iter::once(&self.header).chain(&self.rows) {
-            let fields: Vec<_> = row.iter().map(|field| csv_field(field)).collect();
-            text.push_str(&fields.join(","));
-            text.push('\n');
+        // A table that is built from no rows has no columns. The writer would turn its empty header into `""`.
+        if self.header.is_empty() {
+            return "\n".to_owned();
         }
-        text
-    }
-}
-
-/// A name that someone else has chosen, as a cell that no spreadsheet takes for a formula. Nodes do the same in their CSV.
-pub fn as_text(name: &str) -> String {
-    let guard = if name.trim_start().starts_with(['=', '+', '-', '@', '\'']) { "'" } else { "" };
-    format!("{guard}{name}")
-}
-
-fn csv_field(field: &str) -> String {
-    if field.contains(['"', ',', '\n', '\r']) {
-        format!("\"{}\"", field.replace('"', "\"\""))
-    } else {
-        field.to_owned()
+        let mut writer = csv::Writer::new(csv::Dialect::Unix);
+        writer.write_row(&self.header);
+        for row in &self.rows {
+            writer.write_row(row);
+        }
+        String::from_utf8(writer.take()).expect("all fields are strings")
     }
 }
 
@@ -188,5 +178,6 @@ mod tests {
     fn a_table_without_rows_is_its_header() {
         assert_eq!(Table::new(["app", "count"]).to_text(), "app  count\n");
         assert_eq!(Table::new(["app", "count"]).to_csv(), "app,count\n");
+        assert_eq!(Table::of(std::iter::empty()).to_csv(), "\n");
     }
 }

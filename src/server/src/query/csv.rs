@@ -1,10 +1,14 @@
-//! Answers as CSV (RFC 4180) that spreadsheets read as it is meant. It is made from the JSON answer, so both have the same digits.
+//! Converts a JSON response to CSV for spreadsheets.
+//!
+//! The input is the serialized response, because that is the only complete form of a cached hour or of a page of hours. Numbers are
+//! copied as text, so both formats have the same digits.
 
+use hourmark_api::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
-/// What an answer is of.
+/// The kind of a response, which determines its rows and columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     Hour,
@@ -15,11 +19,11 @@ pub enum Shape {
     Series,
 }
 
-/// An answer as CSV.
+/// A response as CSV.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
     /// The header, and a line for each hour or app.
-    pub text: String,
+    pub bytes: Vec<u8>,
     /// The `cursor` of the next page.
     pub next: Option<String>,
 }
@@ -45,7 +49,7 @@ const MEASURES: [(&str, &str); 4] = [("below", "count"), ("below", "share"), ("a
 const TIMES: [&str; 5] = ["hour", "from", "to", "first_hour", "last_hour"];
 
 impl Shape {
-    /// Its columns before those of quantiles.
+    /// Returns the columns that come before the quantiles.
     fn columns(self) -> Vec<&'static str> {
         match self {
             Shape::Hour | Shape::Hours => [&["hour", "state"][..], &NUMBERS].concat(),
@@ -58,66 +62,55 @@ impl Shape {
 }
 
 impl Table {
-    /// The table of a JSON answer of this shape.
+    /// Converts a JSON response of this shape.
     pub fn of(json: &[u8], shape: Shape) -> serde_json::Result<Table> {
         let Page { hours: rows, next } = match shape {
             Shape::Hours | Shape::Apps | Shape::Top | Shape::Series => serde_json::from_slice(json)?,
             Shape::Hour | Shape::Summary => Page { hours: vec![serde_json::from_slice(json)?], next: None },
         };
         let columns = shape.columns();
-        let (mut header, mut lines) = (columns.join(","), String::new());
-        for row in rows {
-            let row: Object<'_> = serde_json::from_str(row.get())?;
-            let quantiles: Vec<Quantile<'_>> =
-                serde_json::from_str(row.get("quantiles").map_or("[]", |all| all.get()))?;
-            let measures = measures(&row)?;
-            if lines.is_empty() {
-                header.extend(quantiles.iter().map(|quantile| format!(",q{}", quantile.q)));
-                header.extend(measures.iter().map(|(column, _)| format!(",{column}")));
-            }
-            let mut cells = columns.iter().map(|name| cell(name, row[name])).collect::<Result<Vec<_>, _>>()?;
-            cells.extend(quantiles.iter().map(|quantile| quantile.value_ms.get().to_owned()));
-            cells.extend(measures.into_iter().map(|(_, number)| number.to_owned()));
-            lines.extend([&cells.join(","), "\r\n"]);
+        let mut writer = Writer::new(Dialect::Spreadsheet);
+        if rows.is_empty() {
+            writer.write_row(&columns);
         }
-        Ok(Table { text: header + "\r\n" + &lines, next })
+        for (index, row) in rows.into_iter().enumerate() {
+            let row: Object<'_> = serde_json::from_str(row.get())?;
+            let requested = requested_statistics(&row)?;
+            if index == 0 {
+                let requested_columns = requested.iter().map(|(column, _)| column.as_str());
+                writer.write_row(columns.iter().copied().chain(requested_columns));
+            }
+            for column in &columns {
+                writer.write_field(field(column, row[column])?);
+            }
+            writer.write_row(requested.iter().map(|(_, number)| number));
+        }
+        Ok(Table { bytes: writer.take(), next })
     }
 }
 
-/// The columns and numbers of what was asked besides quantiles.
-fn measures<'a>(row: &Object<'a>) -> serde_json::Result<Vec<(String, &'a str)>> {
-    let asked = MEASURES.into_iter().filter_map(|(name, field)| Some((name, field, *row.get(name)?)));
-    let number = |(name, field, all): (&str, &str, &'a RawValue)| {
-        Ok((format!("{name}_{field}"), serde_json::from_str::<Object<'a>>(all.get())?[field].get()))
-    };
-    asked.map(number).collect()
+/// Returns the name and value of each column that depends on the request: the quantiles, then the other measures.
+fn requested_statistics<'a>(row: &Object<'a>) -> serde_json::Result<Vec<(String, &'a str)>> {
+    let mut statistics = Vec::new();
+    if let Some(&quantiles) = row.get("quantiles") {
+        for quantile in serde_json::from_str::<Vec<Quantile<'a>>>(quantiles.get())? {
+            statistics.push((format!("q{}", quantile.q), quantile.value_ms.get()));
+        }
+    }
+    for (name, field) in MEASURES {
+        if let Some(&measure) = row.get(name) {
+            let fields: Object<'a> = serde_json::from_str(measure.get())?;
+            statistics.push((format!("{name}_{field}"), fields[field].get()));
+        }
+    }
+    Ok(statistics)
 }
 
-fn cell(column: &str, value: &RawValue) -> serde_json::Result<String> {
-    if !value.get().starts_with('"') {
+fn field(column: &str, value: &RawValue) -> serde_json::Result<String> {
+    let is_string = value.get().starts_with('"');
+    if !is_string {
         return Ok(value.get().to_owned());
     }
     let text: String = serde_json::from_str(value.get())?;
-    // With `T` and `Z`, spreadsheets take a time for text.
-    Ok(if TIMES.contains(&column) { text.replace('T', " ").replace('Z', "") } else { text_cell(&text) })
-}
-
-/// A text that stays one cell, and that no spreadsheet takes for a formula.
-pub fn text_cell(text: &str) -> String {
-    let guard = if text.trim_start().starts_with(['=', '+', '-', '@', '\'']) { "'" } else { "" };
-    match text.contains(['"', ',', ';']) {
-        true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
-        false => format!("{guard}{text}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_stay_text() {
-        let cells = ["checkout", "=1+1", " @x", "'a", "a,\"b\"", "-a;b"].map(text_cell);
-        assert_eq!(cells, ["checkout", "'=1+1", "' @x", "''a", "\"a,\"\"b\"\"\"", "\"'-a;b\""]);
-    }
+    Ok(if TIMES.contains(&column) { spreadsheet_time(&text) } else { escape_formula(&text) })
 }

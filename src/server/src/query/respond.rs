@@ -79,9 +79,9 @@ impl<'a> Exchange<'a> {
     ) -> Result<Response, Problem> {
         let json = self.query.unread_limit().count(json).map_err(|error| refusal(&error))?;
         let convert = move || {
-            let Table { text, next } = Table::of(&json, shape).expect("answers have their shape");
-            let hash = xxh3_128(text.as_bytes());
-            (SerializedResponse::new(text.into(), hash), next)
+            let Table { bytes, next } = Table::of(&json, shape).expect("answers have their shape");
+            let hash = xxh3_128(&bytes);
+            (SerializedResponse::new(bytes, hash), next)
         };
         let (answer, next) = self.query.tasks().in_turn(convert).await;
         let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;

@@ -4,8 +4,9 @@ use crate::output::screen::Screen;
 use crate::output::statistics::{Statistic, decimals};
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::{Clock, Cut, Times};
-use crate::output::{Table, as_text, chart, table};
+use crate::output::{Table, chart, table};
 use crate::queries::row::{Comparison, Row};
+use hourmark_api::csv::escape_formula;
 use serde::Deserialize;
 
 const BAR_WIDTH: usize = 8;
@@ -35,8 +36,9 @@ pub struct View<'a> {
 
 /// A line for each app. The total has none: it would be counted with them.
 pub fn csv(top: &Top) -> String {
-    let columns =
-        |row: &Row| [vec![("app_id".to_owned(), as_text(&row.app_id))], row.columns(top.compared.is_some())].concat();
+    let columns = |row: &Row| {
+        [vec![("app_id".to_owned(), escape_formula(&row.app_id))], row.columns(top.compared.is_some())].concat()
+    };
     // The total gives the header if no app has enough events.
     let mut table = Table::of(top.apps.iter().chain(&top.total).map(columns));
     table.rows.truncate(top.apps.len());

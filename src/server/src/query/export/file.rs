@@ -3,7 +3,7 @@
 use super::columnar::Parquet;
 use super::row::{Cell, Row};
 use crate::http::Problem;
-use crate::query::csv::text_cell;
+use hourmark_api::csv;
 use hourmark_model::domain::{QuarterHour, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::{AppRollups, Periods};
 use hourmark_query::error::Error;
@@ -56,7 +56,7 @@ pub struct File {
 
 /// Each has what is written, but not taken yet.
 enum Writer {
-    Csv(Vec<u8>),
+    Csv(Box<csv::Writer>),
     Ndjson(Vec<u8>),
     Parquet(Box<Parquet>),
 }
@@ -76,7 +76,11 @@ impl File {
         any.record(ResponseTime(1), false, sketch);
         let any = Row { app: "", period: QuarterHour(0)..QuarterHour(1), measured: measures.of(&any) };
         let writer = match format {
-            Format::Csv => Writer::Csv((any.names().join(",") + "\r\n").into_bytes()),
+            Format::Csv => {
+                let mut writer = csv::Writer::new(csv::Dialect::Spreadsheet);
+                writer.write_row(any.names());
+                Writer::Csv(Box::new(writer))
+            }
             Format::Ndjson => Writer::Ndjson(Vec::new()),
             Format::Parquet => Writer::Parquet(Box::new(Parquet::new(&any).map_err(failed)?)),
         };
@@ -90,14 +94,15 @@ impl File {
                 let period = self.periods.0.get(*place).ok_or_else(|| failed("a period that was not asked for"))?;
                 let row = Row { app: app.app.as_str(), period: period.clone(), measured: self.measures.of(rollup) };
                 match &mut self.writer {
-                    Writer::Csv(bytes) => write_csv(bytes, &row).map_err(failed)?,
+                    Writer::Csv(writer) => write_csv(writer, &row).map_err(failed)?,
                     Writer::Ndjson(bytes) => write_line(bytes, row).map_err(failed)?,
                     Writer::Parquet(parquet) => parquet.add(&row).map_err(failed)?,
                 }
             }
         }
         Ok(match &mut self.writer {
-            Writer::Csv(bytes) | Writer::Ndjson(bytes) => std::mem::take(bytes),
+            Writer::Csv(writer) => writer.take(),
+            Writer::Ndjson(bytes) => std::mem::take(bytes),
             Writer::Parquet(parquet) => parquet.end_page().map_err(failed)?,
         })
     }
@@ -105,7 +110,8 @@ impl File {
     /// The last bytes of the file.
     pub fn finish(self) -> Result<Vec<u8>, Error> {
         match self.writer {
-            Writer::Csv(bytes) | Writer::Ndjson(bytes) => Ok(bytes),
+            Writer::Csv(mut writer) => Ok(writer.take()),
+            Writer::Ndjson(bytes) => Ok(bytes),
             Writer::Parquet(parquet) => parquet.finish().map_err(failed),
         }
     }
@@ -118,20 +124,20 @@ fn write_line(bytes: &mut Vec<u8>, Row { app, period, measured }: Row<'_>) -> se
 }
 
 /// Numbers are written as JSON has them, so both have the same digits.
-fn write_csv(bytes: &mut Vec<u8>, row: &Row<'_>) -> serde_json::Result<()> {
+fn write_csv(writer: &mut csv::Writer, row: &Row<'_>) -> serde_json::Result<()> {
+    let mut field = Vec::new();
     for cell in row.cells() {
+        field.clear();
         match cell {
-            Cell::Text(text) => bytes.extend(text_cell(text).as_bytes()),
-            // With `T` and `Z`, spreadsheets take a time for text.
-            Cell::Time(time) => bytes.extend(time.to_string().replace('T', " ").trim_end_matches('Z').as_bytes()),
-            Cell::Count(count) => serde_json::to_writer(&mut *bytes, &count)?,
-            Cell::Ms(ms) => serde_json::to_writer(&mut *bytes, &ms)?,
-            Cell::Share(share) => serde_json::to_writer(&mut *bytes, &share)?,
+            Cell::Text(text) => field.extend(csv::escape_formula(text).as_bytes()),
+            Cell::Time(time) => field.extend(csv::spreadsheet_time(&time.to_string()).as_bytes()),
+            Cell::Count(count) => serde_json::to_writer(&mut field, &count)?,
+            Cell::Ms(ms) => serde_json::to_writer(&mut field, &ms)?,
+            Cell::Share(share) => serde_json::to_writer(&mut field, &share)?,
         }
-        bytes.push(b',');
+        writer.write_field(&field);
     }
-    bytes.pop();
-    bytes.extend(b"\r\n");
+    writer.end_row();
     Ok(())
 }
 
