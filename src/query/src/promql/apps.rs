@@ -1,133 +1,144 @@
-//! Which apps a selector means, and which of them a scan has to read for that.
+//! Decides which apps a selector matches, and narrows its scan to the names and prefixes that can match.
+//!
+//! Narrowing may read too many apps, because [`Apps::has`] checks each one afterwards. It must never read too few: the missing
+//! series would not be reported as an error.
 
 use crate::scan::filters;
 use hourmark_auth::Scope;
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
 use hourmark_model::format::AppFilter;
 use promql_parser::label::{MatchOp, Matcher};
+use regex_syntax::hir::literal::{Extractor, Literal};
+use regex_syntax::hir::{Dot, Hir, HirKind, Look};
 
-/// Each name or prefix is a question of its own to a leader. For more of them, one scan of all apps is asked for.
-const BEGINNINGS_MAX: usize = 200;
+/// Each pattern costs a separate request to the leaders. With more patterns than this, one scan of all apps is used instead.
+const PATTERNS_MAX: usize = 200;
 
 /// The matchers of the label `app_id`.
 #[derive(Debug, Clone, Default)]
 pub struct Apps(pub Vec<Matcher>);
 
-/// What to read.
+/// The apps that a scan has to read.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Narrowed {
-    /// All apps that match fit one of them, and none fits two.
+    /// Every matching app passes exactly one of these filters.
     pub filters: Vec<AppFilter>,
-    /// Whether all that fit match, so that leaders can merge them.
+    /// Whether every app that passes a filter also matches, so that leaders can merge the apps.
     pub is_exact: bool,
 }
 
-/// A name, or a prefix.
+/// An app name, or a prefix of app names. A prefix sorts directly before the patterns that it covers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Prefix {
+struct Pattern {
     text: String,
+    /// Whether `text` is a whole name.
     is_whole: bool,
+    /// Whether the matcher accepts every app that this pattern covers.
     is_exact: bool,
 }
 
-/// A character of a regular expression.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sign {
-    Plain(char),
-    Special(char),
-}
-
 impl Apps {
-    /// Whether this app matches.
+    /// Returns whether this app matches.
     pub fn has(&self, app: &str) -> bool {
         self.0.iter().all(|matcher| matcher.is_match(app))
     }
 
-    /// What to read for a key with this scope.
+    /// Returns the apps to read for a key with this scope.
     pub fn narrow(&self, scope: Option<&Scope>) -> Narrowed {
-        let shortest = |all: &Vec<Prefix>| all.iter().map(|one| (one.is_whole, one.text.len())).min();
-        let narrowest = self.0.iter().filter_map(beginnings).max_by_key(shortest);
-        let all = || vec![Prefix { text: String::new(), is_whole: false, is_exact: self.0.is_empty() }];
-        let mut beginnings = narrowest.unwrap_or_else(all);
-        let is_exact = self.0.len() <= 1 && beginnings.iter().all(|one| one.is_exact);
-        // A prefix comes right before all that it covers.
-        beginnings.sort();
-        beginnings.dedup_by(|later, earlier| match earlier.is_whole {
+        let selectivity = |patterns: &Vec<Pattern>| patterns.iter().map(|one| (one.is_whole, one.text.len())).min();
+        let narrowest = self.0.iter().filter_map(matcher_patterns).max_by_key(selectivity);
+        let all_apps = Pattern { text: String::new(), is_whole: false, is_exact: self.0.is_empty() };
+        let mut patterns = narrowest.unwrap_or_else(|| vec![all_apps]);
+        let is_exact = self.0.len() <= 1 && patterns.iter().all(|pattern| pattern.is_exact);
+        patterns.sort();
+        patterns.dedup_by(|later, earlier| match earlier.is_whole {
             true => later.text == earlier.text,
             false => later.text.starts_with(&earlier.text),
         });
-        let within = |one: &Prefix| match (AppId::new(&one.text), one.is_whole) {
-            (Ok(app), true) if scope.is_none_or(|scope| scope.has(&one.text)) => vec![AppFilter::named(&app)],
-            (app, false) if app.is_ok() || one.text.is_empty() => filters(scope, &one.text, ""),
+        let filters = patterns.iter().flat_map(|pattern| pattern.filters(scope)).collect();
+        Narrowed { filters, is_exact }
+    }
+}
+
+impl Pattern {
+    /// Returns the filters for the apps of `scope` that this pattern covers.
+    fn filters(&self, scope: Option<&Scope>) -> Vec<AppFilter> {
+        match (AppId::new(&self.text), self.is_whole) {
+            (Ok(app), true) if scope.is_none_or(|scope| scope.has(&self.text)) => vec![AppFilter::named(&app)],
+            (app, false) if app.is_ok() || self.text.is_empty() => filters(scope, &self.text, ""),
             _ => Vec::new(),
-        };
-        Narrowed { filters: beginnings.iter().flat_map(within).collect(), is_exact }
-    }
-}
-
-/// How all names begin that match; `None` if that is not plain to see.
-fn beginnings(matcher: &Matcher) -> Option<Vec<Prefix>> {
-    match matcher.op {
-        MatchOp::Equal => Some(vec![Prefix { text: matcher.value.clone(), is_whole: true, is_exact: true }]),
-        // Flags reach over alternatives.
-        MatchOp::Re(_) if !matcher.value.contains("(?") => {
-            let signs = signs(&matcher.value);
-            // Grafana writes the values of a variable as `(a|b)`.
-            let within = signs.strip_prefix(&[Sign::Special('(')]).and_then(|s| s.strip_suffix(&[Sign::Special(')')]));
-            let all = within.and_then(alternatives).or_else(|| alternatives(&signs))?;
-            (all.len() <= BEGINNINGS_MAX).then(|| all.into_iter().map(beginning).collect())
-        }
-        _ => None,
-    }
-}
-
-fn signs(expression: &str) -> Vec<Sign> {
-    let mut characters = expression.chars();
-    let next = || {
-        Some(match characters.next()? {
-            '\\' => match characters.next()? {
-                // Escaped, these two are borders of words.
-                escaped if escaped.is_ascii_punctuation() && !"<>".contains(escaped) => Sign::Plain(escaped),
-                _ => Sign::Special('\\'),
-            },
-            special if ".+*?()|[]{}^$".contains(special) => Sign::Special(special),
-            plain => Sign::Plain(plain),
-        })
-    };
-    std::iter::from_fn(next).collect()
-}
-
-/// Splits at each `|` outside of parentheses. `None` if they do not pair, or if a class may hide some of these signs.
-fn alternatives(signs: &[Sign]) -> Option<Vec<&[Sign]>> {
-    let has = |special| signs.contains(&Sign::Special(special));
-    if has('[') && (has('|') || has(')')) {
-        return None;
-    }
-    let (mut all, mut start, mut depth) = (Vec::new(), 0, 0_usize);
-    for (place, sign) in signs.iter().enumerate() {
-        match sign {
-            Sign::Special('(') => depth += 1,
-            Sign::Special(')') => depth = depth.checked_sub(1)?,
-            Sign::Special('|') if depth == 0 => all.push(&signs[std::mem::replace(&mut start, place + 1)..place]),
-            _ => {}
         }
     }
-    all.push(&signs[start..]);
-    Some(all)
 }
 
-fn beginning(signs: &[Sign]) -> Prefix {
-    let plain = |sign: &Sign| if let Sign::Plain(plain) = sign { Some(*plain) } else { None };
-    let mut text: String = signs.iter().map_while(plain).collect();
-    let rest = &signs[text.chars().count()..];
-    let is_exact = match rest {
-        [] | [Sign::Special('.'), Sign::Special('*')] => true,
-        [Sign::Special('.'), Sign::Special('+')] => text.is_empty(),
-        _ => false,
-    };
-    // A repetition may leave out the character before it.
-    if matches!(rest, [Sign::Special('*' | '?' | '{' | '+'), ..]) {
-        text.pop();
+/// Returns patterns that cover every app that `matcher` accepts, or `None` if there is no short list of them.
+fn matcher_patterns(matcher: &Matcher) -> Option<Vec<Pattern>> {
+    match &matcher.op {
+        MatchOp::Equal => Some(vec![Pattern { text: matcher.value.clone(), is_whole: true, is_exact: true }]),
+        MatchOp::Re(regex) => regex_patterns(&between_anchors(regex.as_str())?),
+        MatchOp::NotEqual | MatchOp::NotRe(_) => None,
     }
-    Prefix { text, is_whole: rest.is_empty(), is_exact }
+}
+
+/// Parses a regular expression of the form `^...$`, and returns the part between the anchors.
+///
+/// The PromQL parser adds the anchors as text, so a value such as `a)|(b` escapes from them. The result is then `None`.
+fn between_anchors(regex: &str) -> Option<Hir> {
+    let parsed = regex_syntax::parse(regex).ok()?;
+    let HirKind::Concat(parts) = parsed.kind() else { return None };
+    let inner = parts.strip_prefix(&[Hir::look(Look::Start)])?.strip_suffix(&[Hir::look(Look::End)])?;
+    Some(Hir::concat(inner.to_vec()))
+}
+
+/// Returns patterns that cover every name that `regex` matches as a whole.
+///
+/// The extractor cannot tell `shop-.*`, which matches every name with its prefix, from `shop-.*x`. So a final `.*` is recognized
+/// here, in each alternative. A dot matches any character of an app id, because app ids contain no line breaks.
+fn regex_patterns(regex: &Hir) -> Option<Vec<Pattern>> {
+    match regex.kind() {
+        HirKind::Capture(group) => regex_patterns(&group.sub),
+        HirKind::Alternation(alternatives) => {
+            let mut patterns = Vec::new();
+            for alternative in alternatives {
+                patterns.extend(regex_patterns(alternative)?);
+                if patterns.len() > PATTERNS_MAX {
+                    return None;
+                }
+            }
+            Some(patterns)
+        }
+        // App ids are never empty, so `.+` matches all of them too.
+        _ if matches!(wildcard_length_min(regex), Some(0 | 1)) => {
+            Some(vec![Pattern { text: String::new(), is_whole: false, is_exact: true }])
+        }
+        HirKind::Concat(parts)
+            if let [head @ .., last] = parts.as_slice()
+                && wildcard_length_min(last) == Some(0) =>
+        {
+            let heads = literal_patterns(&Hir::concat(head.to_vec()))?;
+            Some(heads.into_iter().map(|head| Pattern { is_whole: false, ..head }).collect())
+        }
+        _ => literal_patterns(regex),
+    }
+}
+
+/// Returns `n` if `regex` is `.{n,}`: 0 for `.*` and 1 for `.+`.
+fn wildcard_length_min(regex: &Hir) -> Option<u32> {
+    let HirKind::Repetition(repetition) = regex.kind() else { return None };
+    let is_wildcard = repetition.max.is_none() && repetition.sub.kind() == Hir::dot(Dot::AnyCharExceptLF).kind();
+    is_wildcard.then_some(repetition.min)
+}
+
+/// Extracts the literals that every match of `regex` starts with.
+fn literal_patterns(regex: &Hir) -> Option<Vec<Pattern>> {
+    let extracted = Extractor::new().limit_total(PATTERNS_MAX).limit_literal_len(APP_ID_BYTES_MAX).extract(regex);
+    // The extractor assumes that assertions such as `\b` always hold.
+    let has_assertions = !regex.properties().look_set().is_empty();
+    let to_pattern = |literal: &Literal| {
+        // The extractor shortens literals by bytes, and may stop in the middle of a character.
+        let text = literal.as_bytes().utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        let is_whole = literal.is_exact() && text.len() == literal.len();
+        Pattern { text: text.to_owned(), is_whole, is_exact: is_whole && !has_assertions }
+    };
+    Some(extracted.literals()?.iter().map(to_pattern).collect())
 }

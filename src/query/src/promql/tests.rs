@@ -110,9 +110,15 @@ fn names_and_prefixes_narrow_the_scan() {
         (r#"app_id=~"(b\\.c|a)""#, "a b.c", true),
         (r#"app_id=~"shop-.*|shop-a""#, "shop-*", true),
         (r#"app_id=~".+""#, "*", true),
-        (r#"app_id=~"shop-(a|b)""#, "shop-*", false),
+        (r#"app_id=~"shop-(a|b)""#, "shop-a shop-b", true),
+        (r#"app_id=~"shop-(a|b).*""#, "shop-a* shop-b*", true),
+        (r#"app_id=~"shop-.+""#, "shop-*", false),
+        (r#"app_id=~"shop-.*x""#, "shop-*", false),
+        (r#"app_id=~"a\\bb""#, "ab", false),
+        (r#"app_id=~"a|""#, "a", true),
+        (r#"app_id=~"a)|(b""#, "*", false),
         (r#"app_id=~"s.*", app_id=~"shop.*", app_id!="shop""#, "shop*", false),
-        (r#"app_id=~"(?i)a""#, "*", false),
+        (r#"app_id=~"(?i)a""#, "A a", true),
         (r#"app_id="""#, "", true),
     ] {
         let narrowed = Selector::parse(&format!("x{{{matchers}}}")).unwrap().apps.narrow(None);
@@ -124,6 +130,28 @@ fn names_and_prefixes_narrow_the_scan() {
         );
     }
 }
+
+#[test]
+fn a_literal_that_is_cut_inside_a_character_still_covers_its_apps() {
+    // 256 names are too many, so the extractor keeps the first four bytes of each: `a`, one `ä` or `ö`, and half of another.
+    let names: Vec<String> = (0..256).map(|number| format!("a{}ö{number}", ['ä', 'ö'][number / 128])).collect();
+    let matcher = Matcher::new_matcher(T_EQL_REGEX, APP.to_owned(), format!("({})x", names.join("|"))).unwrap();
+    let narrowed = Apps(vec![matcher]).narrow(None);
+    assert!(!narrowed.is_exact);
+    let prefixes: Vec<&str> = narrowed.filters.iter().map(|filter| filter.text.as_str()).collect();
+    assert_eq!(prefixes, ["aä", "aö"]);
+    for name in names {
+        let app = format!("{name}x");
+        assert_eq!(narrowed.filters.iter().filter(|filter| filter.has(&app)).count(), 1, "{app} {narrowed:?}");
+    }
+}
+
+/// Pieces of regular expressions. `K` also matches the Kelvin sign if case is ignored, and `)|(` escapes from the anchors.
+#[rustfmt::skip]
+const REGEX_PIECES: &[&str] = &[
+    "a", "b", "a", "b", "ä", "K", "|", "|", ".", ".*", ".*", ".+", ".*?", "*", "+", "?", "??", "{0}", "{2}", "{1,2}", "{", "(", ")",
+    ")|(", "()", r"\.", r"\b", r"\B", "[a|]", "[^a]", "[aä]", "(a|b)", "(a|)", "(a.*|ab)", "(?i)", "(?i:ä)", "(?s)", "(?m)", "^", "$",
+];
 
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
@@ -156,12 +184,13 @@ proptest! {
 
     #[test]
     fn a_scan_has_each_app_that_matches_once_and_none_outside_the_scope(
-        expression in r"(a|b|a|b|\||\||\.|\.\*|\.\+|\*|\?|\{0\}|\(|\)|\\\.|\\b|\[a\|\]|\(a\|b\)|\(\?i\)|\^|\$){0,6}",
-        scope in prop::collection::vec("[ab]{1,2}\\*?|\\*", 1..3),
-        apps in prop::collection::vec("[abA.|]{1,3}", 60),
+        pieces in prop::collection::vec(select(REGEX_PIECES), 0..7),
+        scope in prop_oneof![Just(vec!["*".to_owned()]), prop::collection::vec("[ab]{1,2}\\*?|\\*", 1..3)],
+        apps in prop::collection::vec("[ab]{1,3}|[abAäÄkK\u{212a}.|{]{1,3}", 120),
     ) {
-        let Ok(matcher) = Matcher::new_matcher(T_EQL_REGEX, APP.to_owned(), expression) else { return Ok(()) };
-        let (selected, scope) = (Apps(vec![matcher]), Scope::parse(&scope).unwrap());
+        let Ok(matcher) = Matcher::new_matcher(T_EQL_REGEX, APP.to_owned(), pieces.concat()) else { return Ok(()) };
+        let selected = Apps(vec![matcher]);
+let scope = Scope::parse(&scope).unwrap();
         let narrowed = selected.narrow(Some(&scope));
         for app in &apps {
             let times = narrowed.filters.iter().filter(|filter| filter.has(app)).count();
