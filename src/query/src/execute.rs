@@ -419,10 +419,8 @@ impl Query {
                 Ok(bytes) => match decode_answer(&bytes) {
                     Ok(Ok(answer)) => return Ok(answer),
                     Ok(Err(ReadError::Failed(reason))) => return Err(Error::Failed(reason)),
-                    Ok(Err(error)) => match error.behind_reason() {
-                        Some(reason) => return Err(Error::Unavailable(reason.to_owned())),
-                        None => error.to_string(),
-                    },
+                    Ok(Err(ReadError::Behind(reason))) => return Err(Error::Unavailable(reason)),
+                    Ok(Err(error)) => error.to_string(),
                     Err(unreadable) => return Err(Error::Failed(unreadable.to_string())),
                 },
                 Err(error) => error.to_string(),

@@ -94,11 +94,15 @@ impl<'a> QueryClient<'a> {
 }
 
 fn failure(error: Error) -> Failure {
+    let reworded = match &error {
+        Error::Refused(response) if response.code == "bad_parameter" => in_flags(&response.detail),
+        _ => None,
+    };
     let failure = Failure::from(error);
-    Failure { message: in_flags(&failure.message).unwrap_or(failure.message), ..failure }
+    Failure { message: reworded.unwrap_or(failure.message), ..failure }
 }
 
-/// The refusal of a parameter, as one of its flag.
+/// Rewords the server's error for a parameter, so that it names flags instead of parameters.
 fn in_flags(message: &str) -> Option<String> {
     let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));

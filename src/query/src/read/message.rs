@@ -3,12 +3,12 @@
 //! | message | bytes |
 //! |---|---|
 //! | request | version (1), then a [`Request`] in postcard |
-//! | answer | version (1), then a `Result` of [`LeaderResponse`] or [`ReadError`] in postcard |
+//! | answer | version (1), then a `Result` of [`LeaderResponse`] or [`WireError`] in postcard |
 //!
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
-use super::replica::{AppsPage, Progress, ReadError};
+use super::replica::{AppsPage, BEHIND_PREFIX, Progress, ReadError};
 use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::state::Version;
 use bytes::Bytes;
@@ -166,6 +166,39 @@ pub struct ResponseRow {
     pub row: Option<Bytes>,
 }
 
+/// A [`ReadError`] as it is sent. Released nodes cannot decode further variants, so [`ReadError::Behind`] is sent as `Unavailable`,
+/// and recognized by the start of its message.
+#[derive(Serialize, Deserialize)]
+enum WireError {
+    NotLeader,
+    NoReplica,
+    Unavailable(String),
+    Failed(String),
+}
+
+impl From<ReadError> for WireError {
+    fn from(error: ReadError) -> WireError {
+        match error {
+            ReadError::NotLeader => WireError::NotLeader,
+            ReadError::NoReplica => WireError::NoReplica,
+            ReadError::Unavailable(reason) | ReadError::Behind(reason) => WireError::Unavailable(reason),
+            ReadError::Failed(reason) => WireError::Failed(reason),
+        }
+    }
+}
+
+impl From<WireError> for ReadError {
+    fn from(error: WireError) -> ReadError {
+        match error {
+            WireError::NotLeader => ReadError::NotLeader,
+            WireError::NoReplica => ReadError::NoReplica,
+            WireError::Unavailable(reason) if reason.starts_with(BEHIND_PREFIX) => ReadError::Behind(reason),
+            WireError::Unavailable(reason) => ReadError::Unavailable(reason),
+            WireError::Failed(reason) => ReadError::Failed(reason),
+        }
+    }
+}
+
 /// The bytes are no message of a known version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("not a {0} of a version this build knows")]
@@ -183,14 +216,15 @@ impl Request {
     }
 }
 
-/// Writes an answer.
-pub fn encode_answer(answer: &Result<LeaderResponse, ReadError>) -> Bytes {
-    encode(answer)
+/// Encodes a leader's response.
+pub fn encode_answer(response: &Result<LeaderResponse, ReadError>) -> Bytes {
+    encode(&response.as_ref().map_err(|error| WireError::from(error.clone())))
 }
 
-/// Reads an answer.
+/// Decodes a leader's response.
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
-    decode(bytes).ok_or(Unreadable("read answer"))
+    let response: Result<LeaderResponse, WireError> = decode(bytes).ok_or(Unreadable("read answer"))?;
+    Ok(response.map_err(ReadError::from))
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
@@ -281,6 +315,19 @@ mod tests {
             golden::check(name, &encode_answer(&answer));
             assert_eq!(decode_answer(&golden::read(name)), Ok(answer));
         }
+    }
+
+    #[test]
+    fn behind_is_sent_as_released_nodes_expect_it() {
+        let behind = ReadError::behind(cluster_base::PartitionId(3), 7, std::time::Duration::from_secs(40));
+        let released = ReadError::Unavailable(
+            "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them; ask again then, or with \
+             consistency=local for what is stored so far"
+                .to_owned(),
+        );
+        let bytes = encode_answer(&Err(released));
+        assert_eq!(encode_answer(&Err(behind.clone())), bytes);
+        assert_eq!(decode_answer(&bytes), Ok(Err(behind)));
     }
 
     #[test]

@@ -73,7 +73,7 @@ pub struct AppsPage {
 }
 
 /// Why a replica does not answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the partition. The leader may be asked at once.
     #[error("this node does not lead the partition")]
@@ -81,32 +81,27 @@ pub enum ReadError {
     /// This node holds no replica of the partition.
     #[error("this node holds no replica of the partition")]
     NoReplica,
-    /// No answer before the deadline: there is no majority, or the aggregation lags behind.
+    /// There was no result before the deadline, for example because there is no quorum. A retry may succeed.
     #[error("no answer in time: {0}")]
     Unavailable(String),
+    /// The aggregation cannot catch up before the deadline, so a retry is useless. Create it with [`ReadError::behind`].
+    #[error("no answer in time: {0}")]
+    Behind(String),
     /// The replica's store cannot be read.
     #[error("the replica cannot be read: {0}")]
     Failed(String),
 }
 
-/// How the reason of [`ReadError::behind`] begins. It is no variant of its own, because nodes of earlier versions could not read that.
-const BEHIND: &str = "aggregation is behind";
+/// The start of the message of [`ReadError::Behind`]. Nodes recognize the error by these words, so they must never change.
+pub(super) const BEHIND_PREFIX: &str = "aggregation is behind";
 
 impl ReadError {
-    /// The leader would need about `time` to fold what was acked before the question. `events` are not in its stored rollups.
+    /// Reports that the leader needs about `time` to aggregate the `events` that are acknowledged but not in its stored rollups.
     pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
-        ReadError::Unavailable(format!(
-            "{BEHIND}: partition {partition} has {events} events left, and needs about {} s for them; ask again then, or \
+        ReadError::Behind(format!(
+            "{BEHIND_PREFIX}: partition {partition} has {events} events left, and needs about {} s for them; ask again then, or \
              with consistency=local for what is stored so far",
             time.as_secs().max(1)
         ))
-    }
-
-    /// The reason, if this is [`ReadError::behind`]: asking again before the deadline is in vain.
-    pub(crate) fn behind_reason(&self) -> Option<&str> {
-        match self {
-            ReadError::Unavailable(reason) if reason.starts_with(BEHIND) => Some(reason),
-            _ => None,
-        }
     }
 }
