@@ -30,9 +30,6 @@ const _: () = assert!(QUANTILES_MAX == 32);
 const _: () = assert!(HOURS_MAX == 10_000 && HOURS_DEFAULT == 1_000);
 const _: () = assert!(APPS_MAX == 1_000 && APPS_DEFAULT == 1_000);
 
-// The structs below repeat fields, because serde cannot refuse unknown parameters of a struct that is put together from others
-// (`flatten` with `deny_unknown_fields`).
-
 /// The parameters of a question for one hour.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -52,27 +49,14 @@ pub struct HourParameters {
     pub after: Option<String>,
 }
 
-/// The parameters of a question for a page of hours.
+/// The parameters of a query for a page of hours, apart from its time range.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct RangeParameters {
+pub struct HoursParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: all.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Hours that begin before this moment. Default: all.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Hours of a page; as CSV 10000 by default.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
     pub limit: Option<String>,
@@ -88,7 +72,7 @@ pub struct RangeParameters {
     pub after: Option<String>,
 }
 
-/// The parameters of a question for a summary.
+/// The parameters of a query for a summary, apart from its time range.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -96,19 +80,6 @@ pub struct SummaryParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: all.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Hours that begin before this moment. Default: all.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Count the events that took less than so many ms.
     #[param(example = "300")]
     pub below: Option<String>,

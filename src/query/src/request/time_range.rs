@@ -14,15 +14,25 @@ use jiff::{Span, Timestamp, ToSpan as _};
 use serde::Serialize;
 use std::ops::Range;
 use std::time::Duration;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
-/// The parameters that name a range, as they were written.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct RangeText<'a> {
-    pub from: Option<&'a str>,
-    pub to: Option<&'a str>,
-    pub last: Option<&'a str>,
-    pub tz: Option<&'a str>,
+/// The parameters that select a time range, as the client wrote them. The comments on the fields are published in `/openapi.json`.
+#[derive(Debug, Clone, Default, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct RangeParameters {
+    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
+    /// `now` or `-1h`.
+    #[param(example = "2026-11-22")]
+    pub from: Option<String>,
+    /// Windows that begin before this moment.
+    #[param(example = "2026-11-23T00")]
+    pub to: Option<String>,
+    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    #[param(example = "24h")]
+    pub last: Option<String>,
+    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
 }
 
 /// A range of time, open at an end that was not given.
@@ -81,22 +91,26 @@ impl From<&Range<QuarterHour>> for Times {
 
 impl TimeRange {
     /// Reads the parameters.
-    pub fn parse(text: RangeText<'_>, now: EventTime) -> Result<TimeRange, InvalidParameter> {
-        let zone = text.tz.map(str::parse).transpose().map_err(|why| InvalidParameter::new("tz", why))?;
+    pub fn parse(parameters: &RangeParameters, now: EventTime) -> Result<TimeRange, InvalidParameter> {
+        let from = parameters.from.as_deref();
+        let to = parameters.to.as_deref();
+        let zone =
+            parameters.tz.as_deref().map(str::parse).transpose().map_err(|why| InvalidParameter::new("tz", why))?;
         let zone = zone.unwrap_or_else(Zone::utc);
         let mut range =
             TimeRange { from: None, to: None, is_relative: false, ends_now: false, follows: EventTime(0), zone, now };
-        if let Some(last) = text.last {
-            if text.from.or(text.to).is_some() {
+        if let Some(last) = &parameters.last {
+            if from.or(to).is_some() {
                 return Err(InvalidParameter::new("last", "stands for from and to: give either"));
             }
             let refusal =
                 || InvalidParameter::new("last", format!("{last:?} is not a duration such as 30m, 24h, 7d or 2w"));
             return Ok(range.or_last(duration(last).filter(|last| !last.is_zero()).ok_or_else(refusal)?));
         }
-        range.from = text.from.map(|from| range.border("from", from)).transpose()?;
-        range.to = text.to.map(|to| range.border("to", to)).transpose()?;
-        (range.is_relative, range.ends_now) = (text.from.and_then(ago).is_some(), text.to == Some("now"));
+        range.from = from.map(|from| range.border("from", from)).transpose()?;
+        range.to = to.map(|to| range.border("to", to)).transpose()?;
+        range.is_relative = from.and_then(ago).is_some();
+        range.ends_now = to == Some("now");
         if range.to.is_some() && range.to < range.from {
             return Err(InvalidParameter::new("to", "lies before from"));
         }

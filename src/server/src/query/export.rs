@@ -10,6 +10,7 @@ mod row;
 mod tests;
 
 use super::consistency;
+use super::range::WithRange;
 use super::respond::{Exchange, refusal};
 use super::series::apps;
 use crate::access::Caller;
@@ -29,7 +30,7 @@ use hourmark_model::format::{AppFilter, Periods};
 use hourmark_query::error::Error;
 use hourmark_query::execute::Query;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{Cut, RangeText, Step, TimeRange, Times};
+use hourmark_query::request::time_range::{Cut, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
@@ -58,19 +59,6 @@ struct ExportParameters {
     prefix: Option<String>,
     /// Only apps whose names have this in them; ASCII letters in either case.
     contains: Option<String>,
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: a day before `to`.
-    #[param(example = "2026-11-22")]
-    from: Option<String>,
-    /// Windows that begin before this moment. Default: now.
-    #[param(example = "2026-11-23T00")]
-    to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`. The times of rows are UTC all the same.
-    #[param(example = "Europe/Paris")]
-    tz: Option<String>,
     /// `total` (default): one row an app. Or one for each `hour`, `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps
     /// quarters; at most 2500 of them.
     #[param(pattern = "^(total|15m|hour|day|week|month)$")]
@@ -163,14 +151,17 @@ async fn export(
 }
 
 impl Export {
-    fn parse(query: &Query, caller: &Caller, given: ExportParameters) -> Result<Export, Problem> {
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, parameters: WithRange<ExportParameters>) -> Result<Export, Problem> {
+        let WithRange { range, others: given } = parameters;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let step = given.step.as_deref().filter(|step| *step != "total");
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let mut measures = Measures::parse(requested, &query.settings().sketch)?;
         // Readers of Parquet refuse two columns of one name.
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));

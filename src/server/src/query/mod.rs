@@ -7,6 +7,7 @@
 mod csv;
 mod export;
 mod prometheus;
+mod range;
 mod respond;
 mod series;
 mod shortcut;
@@ -30,10 +31,11 @@ use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
-use hourmark_query::request::{AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
+use hourmark_query::request::time_range::{TimeRange, Times};
+use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
+use range::WithRange;
 use respond::NotFound;
 use respond::{Exchange, answer_hour, refusal, refusal_of_app};
 use serde::Deserialize;
@@ -61,9 +63,12 @@ pub fn endpoints(query: Query) -> Endpoints {
         .merge(prometheus::routes(query.clone()));
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
+    let mut export_openapi = export::Api::openapi();
+    range::describe(&mut openapi);
+    range::describe(&mut export_openapi);
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
-    openapi.merge(export::Api::openapi());
+    openapi.merge(export_openapi);
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
 }
 
@@ -203,7 +208,7 @@ async fn hour(
     get,
     path = "/v1/apps/{app_id}/hours",
     tag = "query",
-    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), RangeParameters),
+    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), HoursParameters),
     responses(
         (status = 200, description = "A page of rollups", body = HoursResponse),
         (status = 304, description = "The page is still the one of If-None-Match"),
@@ -221,15 +226,9 @@ async fn hours(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let parameters: RangeParameters = read_parameters(&uri)?;
+        let WithRange::<HoursParameters> { range, others: parameters } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let (from, to, last, tz) = (
-            parameters.from.as_deref(),
-            parameters.to.as_deref(),
-            parameters.last.as_deref(),
-            parameters.tz.as_deref(),
-        );
-        let asked = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let asked = TimeRange::parse(&range, query.conditions().now())?;
         let mut range = asked.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
@@ -272,15 +271,17 @@ async fn summary(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: SummaryParameters = read_parameters(&uri)?;
+        let WithRange::<SummaryParameters> { range, others: given } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, given.app_id)?;
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let (before, range) = range.with_earlier(given.compare.as_deref())?;
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let measures = Measures::parse(requested, &query.settings().sketch)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let ask = async |window| {
             let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;

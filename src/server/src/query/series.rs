@@ -1,6 +1,7 @@
 //! `GET /v1/series`: an app, or several merged, step by step.
 
 use super::csv::Shape;
+use super::range::WithRange;
 use super::respond::{Exchange, refusal};
 use super::{app, consistency};
 use crate::access::Caller;
@@ -13,7 +14,7 @@ use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{RangeText, Step, TimeRange, Times};
+use hourmark_query::request::time_range::{Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
@@ -34,19 +35,6 @@ pub struct SeriesParameters {
     pub prefix: Option<String>,
     /// Only apps whose names have this in them; ASCII letters in either case.
     pub contains: Option<String>,
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: a day before `to`.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Windows that begin before this moment. Default: now.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// `hour` (default), `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps quarters. At most 2500 of them.
     #[param(pattern = "^(15m|hour|day|week|month)$")]
     pub step: Option<String>,
@@ -84,15 +72,17 @@ pub struct SeriesParameters {
 pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: SeriesParameters = read_parameters(&uri)?;
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let WithRange::<SeriesParameters> { range, others: given } = read_parameters(&uri)?;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let range = range.or_last(Duration::from_hours(24)).or_until_now();
         let step = Step::parse(given.step.as_deref().unwrap_or("hour"), query.conditions().window())?;
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let measures = Measures::parse(requested, &query.settings().sketch)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
         let ask = async |window| {

@@ -2,6 +2,7 @@
 
 use super::consistency;
 use super::csv::Shape;
+use super::range::WithRange;
 use super::respond::{Exchange, refusal};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
@@ -15,7 +16,7 @@ use hourmark_query::error::Error;
 use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
+use hourmark_query::request::time_range::{TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::overview::{TopApp, TopResponse};
@@ -36,19 +37,6 @@ const CURVES_MAX: usize = 200;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct TopParameters {
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: an hour before `to`.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Windows that begin before this moment. Default: now, or all with `from`.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Only apps whose names begin with this.
     pub prefix: Option<String>,
     /// Only apps whose names have this in them; ASCII letters in either case.
@@ -127,14 +115,17 @@ pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: 
 }
 
 impl Top {
-    fn parse(query: &Query, caller: &Caller, given: TopParameters) -> Result<Top, Problem> {
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, parameters: WithRange<TopParameters>) -> Result<Top, Problem> {
+        let WithRange { range, others: given } = parameters;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let (before, range) = range.or_last(Duration::from_hours(1)).with_earlier(given.compare.as_deref())?;
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let mut measures = Measures::parse(requested, &query.settings().sketch)?;
         let ranking = ranking(&given, &measures)?;
         // What the apps are ordered by is to be seen.
         if let Some(Statistic::Quantile(quantile)) = ranking.figure

@@ -9,13 +9,16 @@ const NOW: &str = "2026-10-28T23:10:00Z";
 
 /// Reads parameters written as in a URL.
 fn range(query: &str) -> Result<TimeRange, InvalidParameter> {
-    let value = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
-    let text = RangeText { from: value("from"), to: value("to"), last: value("last"), tz: value("tz") };
-    TimeRange::parse(text, Hour::parse_border(NOW).unwrap())
+    let value =
+        |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).map(str::to_owned);
+    let parameters = RangeParameters { from: value("from"), to: value("to"), last: value("last"), tz: value("tz") };
+    TimeRange::parse(&parameters, Hour::parse_border(NOW).unwrap())
 }
 
 fn parse_range(from: Option<&str>, to: Option<&str>) -> Result<Range<Hour>, InvalidParameter> {
-    TimeRange::parse(RangeText { from, to, ..RangeText::default() }, EventTime(0)).map(|range| range.hours())
+    let parameters =
+        RangeParameters { from: from.map(str::to_owned), to: to.map(str::to_owned), ..RangeParameters::default() };
+    TimeRange::parse(&parameters, EventTime(0)).map(|range| range.hours())
 }
 
 fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
