@@ -9,7 +9,7 @@ use crate::cache::responses::{ResponseCache, SerializedResponse};
 use crate::cache::rollups::RollupCache;
 use crate::cache::single_flight::SharedReads;
 use crate::read::led_partitions::{HoursPage, Summary, merge_apps};
-use crate::read::message::{ANSWER_HOURS_MAX, HoursRequest, LeaderRequest, LeaderResponse, Request, decode_answer};
+use crate::read::message::{HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_HOURS_MAX, Request, decode_response};
 use crate::read::partitions::{Conditions, Partitions};
 use crate::read::replica::{AppsPage, Progress, ReadError, StoredReads};
 use crate::read::serve::{ROWS_PER_TURN, SUMMARY_HOURS_PER_READ};
@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The share of the cache's bytes that serialized answers get: an answer takes a tenth of its rollup's bytes.
-const ANSWERS_SHARE: usize = 4;
+const RESPONSES_SHARE: usize = 4;
 
 /// Pause before a leader that could not answer is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -48,7 +48,7 @@ struct Inner {
     conditions: Arc<dyn Conditions>,
     settings: Settings,
     rollup_cache: RollupCache,
-    answer_cache: ResponseCache,
+    response_cache: ResponseCache,
     /// Linearizable questions for the same hour share reads.
     shared_hours: SharedReads<(AppId, Hour), OneHour>,
     range_limit: RangeLimit,
@@ -85,13 +85,13 @@ impl Query {
         settings: Settings,
         metrics: QueryMetrics,
     ) -> Query {
-        let answers_bytes_max = settings.cache_bytes_max / ANSWERS_SHARE;
+        let responses_bytes_max = settings.cache_bytes_max / RESPONSES_SHARE;
         let inner = Inner {
             partitions,
             stored,
             conditions,
-            rollup_cache: RollupCache::new(settings.cache_bytes_max - answers_bytes_max, metrics.clone()),
-            answer_cache: ResponseCache::new(answers_bytes_max),
+            rollup_cache: RollupCache::new(settings.cache_bytes_max - responses_bytes_max, metrics.clone()),
+            response_cache: ResponseCache::new(responses_bytes_max),
             shared_hours: SharedReads::default(),
             range_limit: RangeLimit::new(settings.ranges_max),
             unread_limit: UnreadLimit::new(settings.unread_bytes_max),
@@ -122,8 +122,8 @@ impl Query {
         self.inner.partitions.all()
     }
 
-    pub fn answer_cache(&self) -> &ResponseCache {
-        &self.inner.answer_cache
+    pub fn response_cache(&self) -> &ResponseCache {
+        &self.inner.response_cache
     }
 
     pub fn unread_limit(&self) -> &UnreadLimit {
@@ -177,7 +177,7 @@ impl Query {
         let _permit = self.inner.range_limit.acquire(consistency, source.deadline).await?;
         let (mut found, mut as_of) = (0, None);
         loop {
-            let missing = (hours_max - found).min(ANSWER_HOURS_MAX);
+            let missing = (hours_max - found).min(RESPONSE_HOURS_MAX);
             let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: missing };
             let (page, page_as_of) = self.read_hours(&source, rest).await?;
             if !page.is_known {
@@ -212,7 +212,7 @@ impl Query {
         if source.is_local {
             return self.read_local_summary(source.partition, app, range).await;
         }
-        let (summary, is_known) = self.ask_summary(&source, app, range).await?;
+        let (summary, is_known) = self.request_summary(&source, app, range).await?;
         Ok((summary, is_known, None))
     }
 
@@ -245,7 +245,7 @@ impl Query {
         if let Some(progress) = self.inner.stored.progress(partition) {
             return Some(progress);
         }
-        match self.ask_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
+        match self.call_leader(partition, LeaderRequest::Progress, Instant::now() + PROGRESS_TIMEOUT).await {
             Ok(LeaderResponse::Progress(progress)) => Some(progress),
             _ => None,
         }
@@ -278,7 +278,7 @@ impl Query {
             },
             Consistency::Linearizable => {
                 let deadline = Instant::now() + self.inner.settings.read_timeout;
-                match self.ask_leader(partition, LeaderRequest::Apps(selection.clone()), deadline).await? {
+                match self.call_leader(partition, LeaderRequest::Apps(selection.clone()), deadline).await? {
                     LeaderResponse::Apps(page) => Ok((page, None)),
                     other => Err(mismatch(&other)),
                 }
@@ -311,7 +311,7 @@ impl Query {
     async fn read_hours(&self, source: &Source, selection: HourSelection) -> Result<(HoursPage, Option<AsOf>), Error> {
         match source.is_local {
             true => self.read_local_hours(source.partition, &selection).await,
-            false => Ok((self.ask_hours(source, selection).await?, None)),
+            false => Ok((self.request_hours(source, selection).await?, None)),
         }
     }
 
@@ -331,12 +331,12 @@ impl Query {
     }
 
     /// Asks the leader for hours. It leaves out rollups whose cached version is current; these come from the cache.
-    async fn ask_hours(&self, source: &Source, selection: HourSelection) -> Result<HoursPage, Error> {
+    async fn request_hours(&self, source: &Source, selection: HourSelection) -> Result<HoursPage, Error> {
         let app = selection.app.clone();
         let cached = self.inner.rollup_cache.rows(&selection);
         let cached_versions = cached.iter().map(|row| (row.hour, row.version)).collect();
         let question = LeaderRequest::Hours(HoursRequest { selection, cached: cached_versions });
-        let answer = self.ask_leader(source.partition, question, source.deadline).await?;
+        let answer = self.call_leader(source.partition, question, source.deadline).await?;
         let LeaderResponse::Hours { is_known, rows, has_more } = answer else { return Err(mismatch(&answer)) };
         let cached: BTreeMap<Hour, Arc<StoredRollup>> = cached.into_iter().map(|row| (row.hour, row.stored)).collect();
         let mut page = HoursPage { rows: Vec::with_capacity(rows.len()), has_more, is_known };
@@ -366,10 +366,15 @@ impl Query {
     }
 
     /// Returns the summary, and whether the app has events in any hour.
-    async fn ask_summary(&self, source: &Source, app: &AppId, range: Range<Hour>) -> Result<(Summary, bool), Error> {
+    async fn request_summary(
+        &self,
+        source: &Source,
+        app: &AppId,
+        range: Range<Hour>,
+    ) -> Result<(Summary, bool), Error> {
         let hours_max = self.inner.settings.summary_hours_max;
         let question = LeaderRequest::Summary { app: app.clone(), from: range.start, to: range.end, hours_max };
-        match self.ask_leader(source.partition, question, source.deadline).await? {
+        match self.call_leader(source.partition, question, source.deadline).await? {
             LeaderResponse::Summary { is_known, hours, row } => {
                 let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
                 Ok((Summary { hours, rollup }, is_known))
@@ -379,7 +384,7 @@ impl Query {
         }
     }
 
-    /// Like [`Query::ask_summary`], from this node's replica.
+    /// Like [`Query::request_summary`], from this node's replica.
     async fn read_local_summary(
         &self,
         partition: PartitionId,
@@ -405,7 +410,7 @@ impl Query {
 
     /// Asks the partition's leader, again and again until it answers or the deadline comes: the leader may change, and a new one has
     /// to start its aggregator first.
-    pub(crate) async fn ask_leader(
+    pub(crate) async fn call_leader(
         &self,
         partition: PartitionId,
         question: LeaderRequest,
@@ -416,7 +421,7 @@ impl Query {
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
             let request = Request { timeout_ms, question: question.clone() };
             let reason = match self.inner.partitions.ask_leader(partition, request.encode(), deadline).await {
-                Ok(bytes) => match decode_answer(&bytes) {
+                Ok(bytes) => match decode_response(&bytes) {
                     Ok(Ok(answer)) => return Ok(answer),
                     Ok(Err(ReadError::Failed(reason))) => return Err(Error::Failed(reason)),
                     Ok(Err(ReadError::Behind(reason))) => return Err(Error::Unavailable(reason)),

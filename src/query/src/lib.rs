@@ -13,7 +13,7 @@
 //!   current it is. With `after=TOKEN` it waits until the replica has that write.
 //!
 //! Three things make frequent questions cheap, and none of them ever gives an old answer: `shared` lets concurrent questions for the same
-//! hour share a read, `rollup_cache` saves sending a rollup that has not changed, and `answer_cache` saves computing its answer.
+//! hour share a read, `rollup_cache` saves sending a rollup that has not changed, and `response_cache` saves computing its answer.
 //!
 //! Questions over many apps are a `scan` of all partitions, of whose pages `gathered` keeps what is wanted.
 //!

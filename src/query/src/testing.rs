@@ -51,7 +51,7 @@ struct State {
     leaders: Leaders,
     has_replica: bool,
     /// Bytes of the answers so far.
-    answered_bytes: Vec<usize>,
+    response_bytes: Vec<usize>,
 }
 
 /// The cluster. Clones share its state.
@@ -87,7 +87,7 @@ impl Fake {
             open_watermark_ms: 0,
             leaders: Leaders::Answer,
             has_replica: true,
-            answered_bytes: Vec::new(),
+            response_bytes: Vec::new(),
         };
         Fake {
             state: Arc::new(Mutex::new(state)),
@@ -172,12 +172,12 @@ impl Fake {
     }
 
     /// How many bytes the newest answer of a leader has.
-    pub fn answered_bytes(&self) -> usize {
-        *self.state().answered_bytes.last().unwrap()
+    pub fn response_bytes(&self) -> usize {
+        *self.state().response_bytes.last().unwrap()
     }
 
-    pub fn answers(&self) -> usize {
-        self.state().answered_bytes.len()
+    pub fn response_count(&self) -> usize {
+        self.state().response_bytes.len()
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
@@ -371,7 +371,7 @@ impl Partitions for Fake {
         match leaders {
             Leaders::Answer | Leaders::AnswerAfter(_) => {
                 let answer = self.leader().serve(partition, &request).await;
-                self.state().answered_bytes.push(answer.len());
+                self.state().response_bytes.push(answer.len());
                 Ok(answer)
             }
             Leaders::Missing => {
@@ -380,7 +380,7 @@ impl Partitions for Fake {
             }
             Leaders::Moved(times) => {
                 self.set_leaders(if times <= 1 { Leaders::Answer } else { Leaders::Moved(times - 1) });
-                Ok(crate::read::message::encode_answer(&Err(ReadError::NotLeader)))
+                Ok(crate::read::message::encode_response(&Err(ReadError::NotLeader)))
             }
             Leaders::Send(bytes) => Ok(bytes),
         }

@@ -59,7 +59,7 @@ impl<'a> QueryClient<'a> {
     }
 
     /// Asks `/v1/{what}`.
-    pub async fn ask<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
+    pub async fn get<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
         self.client.ask(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
     }
 
@@ -70,13 +70,13 @@ impl<'a> QueryClient<'a> {
 
     /// A page of the apps that begin with `prefix`.
     pub async fn apps(&self, prefix: Option<&str>, cursor: Option<String>) -> Result<AppsPage, Failure> {
-        self.ask("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
+        self.get("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
     }
 
     /// The app of this name, if it has events. It is the first of those that begin so.
     pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
         let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
-        Ok(self.ask::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
+        Ok(self.get::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
     }
 
     /// A command of this program that asks the same cluster.

@@ -89,7 +89,7 @@ struct Name {
 /// All apps if they are one page. Else also pages of those that begin as the name does, for a slip after that, and of those with events
 /// in the last day that end as it does, for a slip before.
 async fn candidates(asker: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
-    let Ok(first) = asker.ask::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
+    let Ok(first) = asker.get::<Names>("apps", Vec::new()).await else { return BTreeSet::new() };
     let (letters, mut questions) = (name.chars().collect::<Vec<_>>(), Vec::<(&str, Parameters)>::new());
     if first.next.is_some() {
         let all = letters.len();
@@ -103,7 +103,7 @@ async fn candidates(asker: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
         questions.push(("top", ending.chain([("contains", Some(letters[all / 2..].iter().collect()))]).collect()));
     }
     // One that is slow must not cost the others' names.
-    let ask = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, asker.ask::<Names>(what, parameters));
+    let ask = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, asker.get::<Names>(what, parameters));
     let pages = join_all(questions.into_iter().map(ask)).await.into_iter().flatten().flatten();
     pages.chain([first]).flat_map(|page| page.apps).map(|app| app.app_id).collect()
 }

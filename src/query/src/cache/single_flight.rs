@@ -71,7 +71,7 @@ impl<K: Ord + Clone, V: Clone> SharedReads<K, V> {
         // `reader` passes it on.
         let mut reader = Reader::begin(self, key);
         let value = read().await?;
-        reader.answer(&value);
+        reader.share(&value);
         Ok(value)
     }
 
@@ -146,7 +146,7 @@ impl<'r, K: Ord + Clone, V: Clone> Reader<'r, K, V> {
         Reader { reads, key, sharing }
     }
 
-    fn answer(&mut self, value: &V) {
+    fn share(&mut self, value: &V) {
         if !self.sharing.is_empty() {
             tracing::debug!(others = self.sharing.len(), "a read answers others, too");
             history::record(Observation::ReadShared);
@@ -186,14 +186,14 @@ mod tests {
     type LeaderRequest<'r> = BoxFuture<'r, Result<u32, &'static str>>;
 
     /// A question. If it has to read, it finds what is sent by `sender`.
-    fn ask(reads: &Reads) -> (oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>) {
+    fn request(reads: &Reads) -> (oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>) {
         let (sender, receiver) = oneshot::channel();
         (sender, reads.get(&7, || async { receiver.await.unwrap() }).boxed())
     }
 
     /// A question that reads, and two that arrived meanwhile.
-    fn ask_three(reads: &Reads) -> [(oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>); 3] {
-        let mut three = [ask(reads), ask(reads), ask(reads)];
+    fn request_three(reads: &Reads) -> [(oneshot::Sender<Result<u32, &'static str>>, LeaderRequest<'_>); 3] {
+        let mut three = [request(reads), request(reads), request(reads)];
         assert!(three.iter_mut().all(|(_, question)| question.now_or_never().is_none()));
         three
     }
@@ -201,12 +201,12 @@ mod tests {
     #[tokio::test]
     async fn questions_that_arrive_during_a_read_share_the_next_one() {
         let reads = Reads::default();
-        let [(finish_first, first), (finish_second, mut second), (_, mut third)] = ask_three(&reads);
+        let [(finish_first, first), (finish_second, mut second), (_, mut third)] = request_three(&reads);
         finish_first.send(Ok(1)).unwrap();
         assert_eq!(first.now_or_never(), Some(Ok(1)));
         assert!((&mut third).now_or_never().is_none(), "the first read began before it asked");
         assert!((&mut second).now_or_never().is_none());
-        let (finish_fourth, mut fourth) = ask(&reads);
+        let (finish_fourth, mut fourth) = request(&reads);
         assert!((&mut fourth).now_or_never().is_none());
         finish_second.send(Ok(2)).unwrap();
         assert_eq!(second.now_or_never(), Some(Ok(2)));
@@ -219,7 +219,7 @@ mod tests {
     #[tokio::test]
     async fn an_error_is_returned_only_to_the_caller_that_read() {
         let reads = Reads::default();
-        let [(finish_first, first), (finish_second, second), (finish_third, third)] = ask_three(&reads);
+        let [(finish_first, first), (finish_second, second), (finish_third, third)] = request_three(&reads);
         finish_first.send(Ok(1)).unwrap();
         assert_eq!(first.now_or_never(), Some(Ok(1)));
         finish_second.send(Err("late")).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     #[tokio::test]
     async fn questions_with_other_keys_do_not_wait() {
         let reads = Reads::default();
-        let (_finish, mut first) = ask(&reads);
+        let (_finish, mut first) = request(&reads);
         assert!((&mut first).now_or_never().is_none());
         assert_eq!(reads.get(&8, || async { Ok::<_, ()>(8) }).now_or_never(), Some(Ok(8)));
     }
@@ -240,13 +240,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_question_that_has_waited_too_long_reads_on_its_own() {
         let reads = Reads::default();
-        let (finish_first, mut hanging) = ask(&reads);
+        let (finish_first, mut hanging) = request(&reads);
         assert!((&mut hanging).now_or_never().is_none());
         let begin = Instant::now();
         assert_eq!(reads.get(&7, || async { Ok::<_, ()>(2) }).await, Ok(2));
         let waited = begin.elapsed();
         assert!(waited < Duration::from_secs(1), "{waited:?}");
-        let (finish_third, mut third) = ask(&reads);
+        let (finish_third, mut third) = request(&reads);
         assert!((&mut third).now_or_never().is_none());
         finish_first.send(Err("late")).unwrap();
         assert_eq!(hanging.now_or_never(), Some(Err("late")));
@@ -259,7 +259,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
     async fn on_many_threads_every_question_is_answered_by_a_later_read() {
         let (reads, time) = (Arc::new(SharedReads::default()), Arc::new(AtomicU64::new(0)));
-        let ask = async |reads: Arc<SharedReads<u64, u64>>, time: Arc<AtomicU64>, caller: u64| {
+        let run_caller = async |reads: Arc<SharedReads<u64, u64>>, time: Arc<AtomicU64>, caller: u64| {
             let mut shared = 0;
             for question in 0..1000 {
                 let since = time.fetch_add(1, Ordering::SeqCst) + 1;
@@ -290,7 +290,7 @@ mod tests {
             }
             shared
         };
-        let callers: JoinSet<u32> = (0..8).map(|caller| ask(reads.clone(), time.clone(), caller)).collect();
+        let callers: JoinSet<u32> = (0..8).map(|caller| run_caller(reads.clone(), time.clone(), caller)).collect();
         let shared = callers.join_all().await;
         assert!(shared.iter().sum::<u32>() > 1000, "{shared:?}");
         assert!(reads.lock().is_empty());

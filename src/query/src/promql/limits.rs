@@ -25,7 +25,7 @@ const SAMPLES_MAX: usize = 2_000_000;
 const WORK_MAX: usize = 100_000_000;
 
 /// Bytes of an answer.
-pub const ANSWER_BYTES_MAX: usize = 32 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// Series or values of a label in a list.
 pub const LISTED_MAX: usize = 100_000;

@@ -31,6 +31,6 @@ pub use exposition::exposition;
 pub use limits::{Budget, LISTED_MAX, PromqlError, SELECTORS_MAX, TIME_MS_MAX};
 pub use plan::Plan;
 pub use reading::Reading;
-pub use response::{Shape, answer};
+pub use response::{Shape, render};
 pub use selector::Selector;
 pub use series::{APP, Labels};

@@ -2,7 +2,7 @@
 
 use super::columns::Columns;
 use super::evaluate::Evaluation;
-use super::limits::{ANSWER_BYTES_MAX, Budget, PromqlError, bad, too_much};
+use super::limits::{Budget, PromqlError, RESPONSE_BYTES_MAX, bad, too_much};
 use super::plan::{Plan, ResultType};
 use super::series::{Collector, Series};
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ impl Shape {
 }
 
 /// The body of the answer, from the series of each read. `warning`: one more than those of the query itself.
-pub fn answer(
+pub fn render(
     plan: &Plan,
     columns: &Columns,
     (read, budget): (Vec<Vec<Series>>, Budget),
@@ -57,8 +57,8 @@ pub fn answer(
             "vector" => format!(r#"{{"metric":{},"value":[{samples}]}}"#, one.labels.json()),
             _ => format!(r#"{{"metric":{},"values":[[{samples}]]}}"#, one.labels.json()),
         };
-        if body.len() > ANSWER_BYTES_MAX {
-            return Err(too_much(ANSWER_BYTES_MAX >> 20, "MiB to answer"));
+        if body.len() > RESPONSE_BYTES_MAX {
+            return Err(too_much(RESPONSE_BYTES_MAX >> 20, "MiB to answer"));
         }
     }
     body += "]}";

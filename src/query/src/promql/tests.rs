@@ -51,7 +51,7 @@ fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, PromqlError> {
         }
         read.push(reading.finish()?.0);
     }
-    answer(plan, &columns, (read, Budget::default()), shape, None)
+    render(plan, &columns, (read, Budget::default()), shape, None)
 }
 
 #[test]

@@ -22,11 +22,11 @@ use serde::{Deserialize, Serialize};
 pub const VERSION: u8 = 1;
 
 /// Hours that one answer has at most.
-pub const ANSWER_HOURS_MAX: usize = 1000;
+pub const RESPONSE_HOURS_MAX: usize = 1000;
 
 /// An answer ends when its rollups have this many bytes, and the rest must be asked for. Answers share a connection with heartbeats,
 /// and 1 MiB delays these by some 10 ms at 1 Gbit/s.
-pub const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+pub const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// A question to the leader of a partition.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub enum LeaderRequest {
 /// Asks for hours of an app.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HoursRequest {
-    /// The hours. More than [`ANSWER_HOURS_MAX`] are never answered.
+    /// The hours. More than [`RESPONSE_HOURS_MAX`] are never answered.
     pub selection: HourSelection,
     /// Versions that the asking node has cached, oldest hour first. Those that are still current are not sent again.
     pub cached: Vec<(Hour, Version)>,
@@ -217,12 +217,12 @@ impl Request {
 }
 
 /// Encodes a leader's response.
-pub fn encode_answer(response: &Result<LeaderResponse, ReadError>) -> Bytes {
+pub fn encode_response(response: &Result<LeaderResponse, ReadError>) -> Bytes {
     encode(&response.as_ref().map_err(|error| WireError::from(error.clone())))
 }
 
 /// Decodes a leader's response.
-pub fn decode_answer(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
+pub fn decode_response(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
     let response: Result<LeaderResponse, WireError> = decode(bytes).ok_or(Unreadable("read answer"))?;
     Ok(response.map_err(ReadError::from))
 }
@@ -278,7 +278,7 @@ mod tests {
         .collect()
     }
 
-    fn answers() -> Vec<(&'static str, Result<LeaderResponse, ReadError>)> {
+    fn responses() -> Vec<(&'static str, Result<LeaderResponse, ReadError>)> {
         let row = |hour, row| ResponseRow { hour: Hour(hour), version: VERSION_OF_ROW, row };
         let rows = vec![row(498_740, None), row(498_741, Some(Bytes::from_static(b"row")))];
         let apps = vec![AppHours { app: app(), first: Hour(3), last: Hour(498_740) }];
@@ -311,9 +311,9 @@ mod tests {
             golden::check(name, &request.encode());
             assert_eq!(Request::decode(&golden::read(name)), Ok(request));
         }
-        for (name, answer) in answers() {
-            golden::check(name, &encode_answer(&answer));
-            assert_eq!(decode_answer(&golden::read(name)), Ok(answer));
+        for (name, answer) in responses() {
+            golden::check(name, &encode_response(&answer));
+            assert_eq!(decode_response(&golden::read(name)), Ok(answer));
         }
     }
 
@@ -325,9 +325,9 @@ mod tests {
              consistency=local for what is stored so far"
                 .to_owned(),
         );
-        let bytes = encode_answer(&Err(released));
-        assert_eq!(encode_answer(&Err(behind.clone())), bytes);
-        assert_eq!(decode_answer(&bytes), Ok(Err(behind)));
+        let bytes = encode_response(&Err(released));
+        assert_eq!(encode_response(&Err(behind.clone())), bytes);
+        assert_eq!(decode_response(&bytes), Ok(Err(behind)));
     }
 
     #[test]
@@ -345,7 +345,7 @@ mod tests {
         fn any_bytes_are_read_without_panic(mut bytes: Vec<u8>) {
             bytes.insert(0, VERSION);
             let _ = Request::decode(&bytes);
-            let _ = decode_answer(&bytes);
+            let _ = decode_response(&bytes);
         }
 
         #[test]

@@ -2,8 +2,8 @@
 
 use super::led_partitions::{LedPartitions, Summary};
 use super::message::{
-    ANSWER_BYTES_MAX, ANSWER_HOURS_MAX, EncodedAccumulator, HoursRequest, LeaderRequest, LeaderResponse, Request,
-    ResponseRow, ScanResponse, encode_answer,
+    EncodedAccumulator, HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request,
+    ResponseRow, ScanResponse, encode_response,
 };
 use super::replica::ReadError;
 use crate::scan::accumulator::{Accumulator, Reduction};
@@ -31,21 +31,21 @@ impl LedPartitions {
         let answer = match Request::decode(request) {
             Ok(request) => {
                 let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
-                self.answer(partition, request.question, deadline).await
+                self.dispatch(partition, request.question, deadline).await
             }
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
-        encode_answer(&answer)
+        encode_response(&answer)
     }
 
-    async fn answer(
+    async fn dispatch(
         &self,
         partition: PartitionId,
         question: LeaderRequest,
         deadline: Instant,
     ) -> Result<LeaderResponse, ReadError> {
         match question {
-            LeaderRequest::Hours(question) => self.answer_hours(partition, question, deadline).await,
+            LeaderRequest::Hours(question) => self.serve_hours(partition, question, deadline).await,
             LeaderRequest::Summary { app, from, to, hours_max } => {
                 let selection = HourSelection { app, hours: from..to, hours_max: SUMMARY_HOURS_PER_READ };
                 self.summarize(partition, selection, hours_max, deadline).await
@@ -60,7 +60,7 @@ impl LedPartitions {
                 let scanned = self.scan(partition, &selection, deadline).await?;
                 let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
                 // Only apps in the order of their names can be left for the next page. A ranking has few.
-                let bytes_max = if keep == Reduction::Apps { ANSWER_BYTES_MAX } else { usize::MAX };
+                let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
                 let (kept, last) =
                     EncodedAccumulator::encode(Accumulator::of(scanned, &keep, self.sketch()), bytes_max);
                 Ok(LeaderResponse::Scan(ScanResponse { kept, through: last.or(through), is_undivided }))
@@ -68,17 +68,17 @@ impl LedPartitions {
         }
     }
 
-    async fn answer_hours(
+    async fn serve_hours(
         &self,
         partition: PartitionId,
         question: HoursRequest,
         deadline: Instant,
     ) -> Result<LeaderResponse, ReadError> {
         let HoursRequest { mut selection, cached } = question;
-        selection.hours_max = selection.hours_max.clamp(1, ANSWER_HOURS_MAX);
+        selection.hours_max = selection.hours_max.clamp(1, RESPONSE_HOURS_MAX);
         let page = self.hours(partition, &selection, deadline).await?;
         let cached: BTreeMap<Hour, Version> = cached.into_iter().collect();
-        let (rows, is_cut) = answer_rows(page.rows, &cached).await;
+        let (rows, is_cut) = encode_rows(page.rows, &cached).await;
         Ok(LeaderResponse::Hours { is_known: page.is_known, rows, has_more: page.has_more || is_cut })
     }
 
@@ -110,12 +110,12 @@ impl LedPartitions {
 
 /// The answer of a node that is still starting. The asking node tries again.
 pub fn answer_while_starting() -> Bytes {
-    encode_answer(&Err(ReadError::Unavailable("the node is starting".to_owned())))
+    encode_response(&Err(ReadError::Unavailable("the node is starting".to_owned())))
 }
 
 /// Encodes rows, without the rollups that the asking node has cached in the same version. Returns whether the last rows were left out
 /// because the answer was full.
-async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<ResponseRow>, bool) {
+async fn encode_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (Vec<ResponseRow>, bool) {
     let total = rows.len();
     let mut bytes = 0;
     let mut answer = Vec::with_capacity(total);
@@ -123,7 +123,7 @@ async fn answer_rows(rows: Vec<HourRow>, cached: &BTreeMap<Hour, Version>) -> (V
         if answer.len() % ROWS_PER_TURN == ROWS_PER_TURN - 1 {
             tokio::task::yield_now().await;
         }
-        if bytes >= ANSWER_BYTES_MAX {
+        if bytes >= RESPONSE_BYTES_MAX {
             break;
         }
         let is_cached = cached.get(&hour) == Some(&version);

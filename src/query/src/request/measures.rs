@@ -171,7 +171,7 @@ impl Measures {
     }
 
     /// Reads the name of a figure, which stands in the parameter `parameter`.
-    pub fn figure(&self, parameter: &'static str, name: &str) -> Result<Statistic, InvalidParameter> {
+    pub fn parse_statistic(&self, parameter: &'static str, name: &str) -> Result<Statistic, InvalidParameter> {
         let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Statistic::Quantile);
         let figure = match name {
             "count" => Some(Statistic::Count),

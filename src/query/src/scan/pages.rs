@@ -25,25 +25,25 @@ const PAGE_READS: usize = 4096;
 const PAGES_AT_ONCE: usize = 4;
 
 /// A question that is not answered after this long is given up. It has then read some ten million hours.
-const GATHER_TIME_MAX: Duration = Duration::from_secs(30);
+const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
 pub type Page = (Accumulator, Option<AsOf>);
 
 impl Query {
     /// What a scan keeps of all its pages. `as_of` has the oldest state of each partition that was read at this node.
-    pub async fn gather(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
+    pub async fn run_scan(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
         let (keep, begin) = (scan.keep.clone(), Instant::now());
         let mut pages = self.pages(scan, consistency).await?;
         let _permit = self.range_limit().acquire(consistency, Instant::now() + self.settings().read_timeout).await?;
         let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
         let too_long = |_| {
-            let seconds = GATHER_TIME_MAX.as_secs();
+            let seconds = SCAN_TIME_MAX.as_secs();
             Error::Unavailable(format!(
                 "this takes more than {seconds} s: ask for a shorter range, or for fewer apps by `prefix`"
             ))
         };
-        while let Some((page, at)) = timeout_at(begin + GATHER_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
+        while let Some((page, at)) = timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
             all.add(page, &keep, &self.settings().sketch);
             if let Some(at) = at {
                 as_of.entry(at.partition).or_insert(at);
@@ -113,7 +113,7 @@ impl Query {
         let (mut summary, is_known, as_of) = self.summary_of_hours(app, hours, consistency).await?;
         if !periods.0.is_empty() {
             let scan = Scan { apps: vec![AppFilter::named(app)], periods, keep: Reduction::Totals };
-            let (ends, _) = Box::pin(self.gather(scan, consistency)).await?;
+            let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(1, rollup, &self.settings().sketch));
         }
         Ok((summary, is_known, as_of))
@@ -145,7 +145,7 @@ impl Query {
             ((gathered, Some(AsOf::new(partition, &stored.at))), through, is_undivided)
         } else {
             let question = LeaderRequest::Scan(selection.clone(), keep.clone());
-            let answer = self.ask_leader(partition, question, Instant::now() + self.settings().read_timeout).await?;
+            let answer = self.call_leader(partition, question, Instant::now() + self.settings().read_timeout).await?;
             let LeaderResponse::Scan(ScanResponse { kept, through, is_undivided }) = answer else {
                 return Err(mismatch(&answer));
             };

@@ -22,7 +22,7 @@ impl Query {
             let figure = Some(Statistic::Count);
             let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
             let (apps, periods) = (filters(None, prefix, ""), Periods(vec![running]));
-            self.gather(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
+            self.run_scan(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
         };
         let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
         let up = |value| gauge("hourmark_apps_up", "Whether the figures of apps could be read.", value);

@@ -11,7 +11,7 @@ mod tests;
 
 use super::consistency;
 use super::range::WithRange;
-use super::respond::{Exchange, refusal};
+use super::respond::{Exchange, to_problem};
 use super::series::apps;
 use crate::access::Caller;
 use crate::http::description::Binary;
@@ -143,9 +143,9 @@ async fn export(
             let why = "HTTP/1.0 cannot tell an export that broke off from a whole one: use 1.1 (nginx: proxy_http_version 1.1)";
             return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
         }
-        let busy = |_| refusal(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
+        let busy = |_| to_problem(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
         let place = places.try_acquire_owned().map_err(busy)?;
-        export.begin(&query, place).await.map_err(|error| refusal(&error))
+        export.begin(&query, place).await.map_err(|error| to_problem(&error))
     };
     exchange.finish(response.await)
 }
@@ -221,7 +221,7 @@ impl Export {
             false => self.apps.clone(),
         };
         let periods = Periods(vec![QuarterHour(0)..QuarterHour::of(Hour(1))]);
-        Ok(query.gather(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
+        Ok(query.run_scan(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
     }
 
     /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
@@ -238,7 +238,9 @@ impl Export {
         firsts.dedup();
         for firsts in firsts.chunks(PERIODS_MAX) {
             let periods = Periods(firsts.iter().map(|first| *first..QuarterHour(first.0 + 1)).collect());
-            query.gather(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency).await?;
+            query
+                .run_scan(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency)
+                .await?;
         }
         Ok(Plan { periods, times: Times::from(&whole), cut })
     }

@@ -37,7 +37,7 @@ use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use range::WithRange;
 use respond::NotFound;
-use respond::{Exchange, answer_hour, refusal, refusal_of_app};
+use respond::{Exchange, app_error_response, respond_with_hour, to_problem};
 use serde::Deserialize;
 use shortcut::HourShortcut;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
     openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
 }
 
-/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `LeaderResponse | str`.
+/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Response | str`.
 fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
     let if_none_match = ParameterBuilder::new()
         .name("If-None-Match")
@@ -195,7 +195,7 @@ async fn hour(
     };
     match parse() {
         Ok((app, hour, quantiles, consistency)) => {
-            answer_hour(&query, &headers, app, hour, quantiles, &consistency).await
+            respond_with_hour(&query, &headers, app, hour, quantiles, &consistency).await
         }
         Err(problem) => Exchange::begin(&query, &headers).finish(Err(problem)),
     }
@@ -242,7 +242,7 @@ async fn hours(
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
-            Err(error) => Ok(refusal_of_app(error, &app, None)),
+            Err(error) => Ok(app_error_response(error, &app, None)),
         }
     };
     exchange.finish(response.await)
@@ -286,7 +286,7 @@ async fn summary(
         let ask = async |window| {
             let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;
             if summary.hours == 0 {
-                return Ok(Err(refusal_of_app(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
+                return Ok(Err(app_error_response(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
@@ -298,7 +298,7 @@ async fn summary(
             let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
             Ok(Ok((SummaryResponse { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
         };
-        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {
+        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| to_problem(&error))? {
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };
@@ -333,7 +333,7 @@ async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: Hea
             Some(scope) => query.apps_within(scope, &selection, &consistency).await,
             None => query.apps(&selection, &consistency).await,
         };
-        let (page, as_of) = found.map_err(|error| refusal(&error))?;
+        let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
         let answer = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);

@@ -8,7 +8,7 @@ mod run;
 #[cfg(test)]
 mod tests;
 
-use super::respond::{Exchange, refusal};
+use super::respond::{Exchange, to_problem};
 use crate::access::Caller;
 use crate::http::Problem;
 use axum::extract::rejection::PathRejection;
@@ -115,7 +115,7 @@ impl Api {
         };
         let response = match timeout_at(deadline, body).await.unwrap_or_else(|_| Err(too_long())) {
             Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
-            Err(error) => failure(&refusal(&error)),
+            Err(error) => failure(&to_problem(&error)),
         };
         exchange.finish(Ok(response))
     }

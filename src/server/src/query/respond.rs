@@ -77,7 +77,7 @@ impl<'a> Exchange<'a> {
         shape: Shape,
         as_of: Option<&(impl Serialize + Sync)>,
     ) -> Result<Response, Problem> {
-        let json = self.query.unread_limit().count(json).map_err(|error| refusal(&error))?;
+        let json = self.query.unread_limit().count(json).map_err(|error| to_problem(&error))?;
         let convert = move || {
             let Table { bytes, next } = Table::of(&json, shape).expect("answers have their shape");
             let hash = xxh3_128(&bytes);
@@ -107,7 +107,7 @@ impl<'a> Exchange<'a> {
         let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
         let mut response = Response::new(match is_known {
             true => Body::empty(),
-            false => self.query.unread_limit().count(body(answer)).map_err(|error| refusal(&error))?.into(),
+            false => self.query.unread_limit().count(body(answer)).map_err(|error| to_problem(&error))?.into(),
         });
         let headers = response.headers_mut();
         // Three here, and `Date`, which the server adds.
@@ -135,7 +135,7 @@ impl<'a> Exchange<'a> {
 }
 
 /// Answers a question for one hour. `quantiles`: the parameter `q` as the client wrote it, which must be valid.
-pub async fn answer_hour(
+pub async fn respond_with_hour(
     query: &Query,
     headers: &HeaderMap,
     app: AppId,
@@ -147,17 +147,17 @@ pub async fn answer_hour(
     let response = async {
         let (row, as_of) = match query.hour(&app, hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(refusal_of_app(error, &app, None)),
+            Err(error) => return Ok(app_error_response(error, &app, None)),
         };
         let key = HourKey { app, hour, quantiles };
-        let answer = match query.answer_cache().get(&key, row.version) {
+        let answer = match query.response_cache().get(&key, row.version) {
             Some(answer) => answer,
             None => {
                 let (sketch, rollup) = (&query.settings().sketch, &row.stored.rollup);
                 let quantiles = parse_quantiles(key.quantiles.as_deref())?;
                 let answer = HourResponse::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
                 let answer = SerializedResponse::of(&answer);
-                query.answer_cache().put(key, row.version, &answer);
+                query.response_cache().put(key, row.version, &answer);
                 answer
             }
         };
@@ -167,8 +167,8 @@ pub async fn answer_hour(
 }
 
 /// The refusal of a question about one app. `cut`: if another range was read than was asked for.
-pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
-    let Error::NoEvents { is_known, as_of } = error else { return refusal(&error).into_response() };
+pub fn app_error_response(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
+    let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
     let app = app.as_str();
     let mut detail = match (&as_of, is_known) {
         (None, false) => format!("no event of the app {app:?} has been taken"),
@@ -190,7 +190,7 @@ pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
 }
 
 /// The refusal of any question.
-pub fn refusal(error: &Error) -> Problem {
+pub fn to_problem(error: &Error) -> Problem {
     match error {
         Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
         Error::InvalidParameter(invalid) => invalid.clone().into(),

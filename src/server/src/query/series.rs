@@ -2,7 +2,7 @@
 
 use super::csv::Shape;
 use super::range::WithRange;
-use super::respond::{Exchange, refusal};
+use super::respond::{Exchange, to_problem};
 use super::{app, consistency};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
@@ -88,9 +88,9 @@ pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, header
         let ask = async |window| {
             let (periods, cut) = range.steps(step, window)?;
             let scan = Scan { apps: apps.clone(), periods: periods.clone(), keep: Reduction::Totals };
-            Ok((query.gather(scan, &consistency).await?, periods, Times::from(&range.period(window)), cut))
+            Ok((query.run_scan(scan, &consistency).await?, periods, Times::from(&range.period(window)), cut))
         };
-        let ((found, as_of), periods, times, cut) = query.in_windows(ask).await.map_err(|error| refusal(&error))?;
+        let ((found, as_of), periods, times, cut) = query.in_windows(ask).await.map_err(|error| to_problem(&error))?;
         let write = move || {
             let points = found.totals.iter().filter_map(|(place, rollup)| {
                 Some(Point { times: Times::from(periods.0.get(*place)?), measured: measures.of(rollup) })

@@ -1,7 +1,7 @@
 //! The most frequent question, for one hour of one app, without the router: for an hour in memory, finding the route costs more than the
 //! answer.
 
-use super::respond::answer_hour;
+use super::respond::respond_with_hour;
 use crate::access::Caller;
 use crate::http::Shortcut;
 use axum::extract::Request;
@@ -24,7 +24,7 @@ impl Shortcut for HourShortcut {
         // The router words the refusal.
         Caller::of(request.extensions()).0.check_app(app.as_str()).ok()?;
         let (query, headers) = (self.0.clone(), std::mem::take(request.headers_mut()));
-        Some(async move { answer_hour(&query, &headers, app, hour, None, &consistency).await }.boxed())
+        Some(async move { respond_with_hour(&query, &headers, app, hour, None, &consistency).await }.boxed())
     }
 }
 

@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use hourmark_model::domain::{Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::HourSelection;
-use hourmark_query::read::message::{LeaderResponse, ResponseRow, encode_answer};
+use hourmark_query::read::message::{LeaderResponse, ResponseRow, encode_response};
 use hourmark_query::response::Numbers;
 use hourmark_query::state::{HourState, Version};
 use hourmark_query::testing::{Fake, LATENESS, Leaders, app};
@@ -217,10 +217,10 @@ async fn a_cached_rollup_is_not_sent_again_and_is_never_stale() {
     (0..1000).for_each(|value| fake.record("a", HOUR, value * value * MS));
     fake.checkpoint();
     let first = ask(&router, path).await;
-    let whole_bytes = fake.answered_bytes();
+    let whole_bytes = fake.response_bytes();
     let second = ask(&router, path).await;
     assert_eq!(first.body, second.body);
-    assert!(fake.answered_bytes() * 10 < whole_bytes, "{} of {whole_bytes}", fake.answered_bytes());
+    assert!(fake.response_bytes() * 10 < whole_bytes, "{} of {whole_bytes}", fake.response_bytes());
     assert_eq!((fake.metrics.query.cache_hits.get(), fake.metrics.query.cache_misses.get()), (1, 1));
 
     fake.record("a", HOUR, 1);
@@ -296,7 +296,7 @@ async fn an_answer_that_would_be_too_large_is_fetched_in_parts() {
     let page = ask(&fake.router(), "/v1/apps/a/hours?limit=3000").await.json();
     assert_eq!(page["hours"].as_array().unwrap().len(), 3000);
     assert_eq!(page["next"], Value::Null);
-    assert!(fake.answers() > 3, "3000 rows fit into {} answers", fake.answers());
+    assert!(fake.response_count() > 3, "3000 rows fit into {} answers", fake.response_count());
 }
 
 #[tokio::test]
@@ -436,11 +436,11 @@ async fn concurrent_questions_for_an_hour_share_a_read() {
     for seen in join_all((0..64).map(async |_| ask(&router, &path(20)).await)).await {
         assert_eq!(seen.json()["count"], 1);
     }
-    assert_eq!(fake.answers(), 2, "the first one's read, and the next one for all others");
+    assert_eq!(fake.response_count(), 2, "the first one's read, and the next one for all others");
     for seen in join_all((0..64).map(async |_| ask(&router, &path(21)).await)).await {
         assert_eq!(seen.refusal(), (404, "no_events".to_owned()));
     }
-    assert_eq!(fake.answers(), 4);
+    assert_eq!(fake.response_count(), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -497,10 +497,10 @@ async fn an_answer_that_makes_no_sense_is_not_passed_on() {
     for bytes in [
         Bytes::from_static(b"\x01zzz"),
         Bytes::new(),
-        encode_answer(&Ok(LeaderResponse::TooManyHours)),
-        encode_answer(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![row], has_more: false })),
-        encode_answer(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![damaged], has_more: false })),
-        encode_answer(&Err(ReadError::Failed("a row's checksum does not fit".to_owned()))),
+        encode_response(&Ok(LeaderResponse::TooManyHours)),
+        encode_response(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![row], has_more: false })),
+        encode_response(&Ok(LeaderResponse::Hours { is_known: true, rows: vec![damaged], has_more: false })),
+        encode_response(&Err(ReadError::Failed("a row's checksum does not fit".to_owned()))),
     ] {
         fake.set_leaders(Leaders::Send(bytes));
         let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
@@ -512,7 +512,7 @@ async fn an_answer_that_makes_no_sense_is_not_passed_on() {
 async fn a_leader_that_is_far_behind_is_not_asked_again() {
     let (fake, asked) = (Fake::new(1), tokio::time::Instant::now());
     let behind = ReadError::behind(PartitionId(0), 7_000_000, std::time::Duration::from_secs(40));
-    fake.set_leaders(Leaders::Send(encode_answer(&Err(behind))));
+    fake.set_leaders(Leaders::Send(encode_response(&Err(behind))));
     let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
     assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
     assert!(seen.json().to_string().contains("7000000 events left, and needs about 40 s"));
@@ -558,10 +558,10 @@ async fn progress_is_this_nodes_or_else_the_leaders() {
     fake.record("a", HOUR, MS);
     let expected = Progress { consumed: Some(cluster::Offset(0)), lag_events: 1 };
     assert_eq!(fake.query().progress(PartitionId(0)).await, Some(expected));
-    assert!(fake.answers() == 0);
+    assert!(fake.response_count() == 0);
 
     fake.lose_replica();
-    fake.set_leaders(Leaders::Send(encode_answer(&Ok(LeaderResponse::Progress(expected)))));
+    fake.set_leaders(Leaders::Send(encode_response(&Ok(LeaderResponse::Progress(expected)))));
     assert_eq!(fake.query().progress(PartitionId(0)).await, Some(expected));
     fake.set_leaders(Leaders::Missing);
     assert_eq!(fake.query().progress(PartitionId(0)).await, None);

@@ -3,7 +3,7 @@
 use super::consistency;
 use super::csv::Shape;
 use super::range::WithRange;
-use super::respond::{Exchange, refusal};
+use super::respond::{Exchange, to_problem};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
 use axum::extract::State;
@@ -107,7 +107,7 @@ pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: 
     let response = async {
         let top = Top::parse(&query, &caller, read_parameters(&uri)?)?;
         let (answer, as_of) =
-            query.in_windows(|window| top.answer(&query, window)).await.map_err(|error| refusal(&error))?;
+            query.in_windows(|window| top.execute(&query, window)).await.map_err(|error| to_problem(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(SerializedResponse::of(&answer), Shape::Top, as_of.as_ref()).await
     };
@@ -134,7 +134,7 @@ impl Top {
         {
             measures.quantiles.push(quantile);
         }
-        let curve = given.curve.as_deref().map(|name| measures.figure("curve", name)).transpose()?;
+        let curve = given.curve.as_deref().map(|name| measures.parse_statistic("curve", name)).transpose()?;
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let (prefix, part) = (request::parse_prefix(given.prefix)?, request::parse_part(given.contains)?);
         Ok(Top {
@@ -148,10 +148,10 @@ impl Top {
         })
     }
 
-    async fn answer(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
+    async fn execute(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
         let periods = Periods(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
         let scan = Scan { apps: self.apps.clone(), periods, keep: Reduction::TopK(self.ranking.clone()) };
-        let (found, as_of) = query.gather(scan, &self.consistency).await?;
+        let (found, as_of) = query.run_scan(scan, &self.consistency).await?;
         let (now, measures) = (self.ranking.period, &self.measures);
         let change =
             |before: Option<_>, current: Option<_>| Some(measures.compare(before.filter(|_| now > 0)?, current?));
@@ -180,7 +180,8 @@ impl Top {
         let Some(figure) = self.curve else { return Ok(Vec::new()) };
         let periods = self.range.last_day();
         let (hours, named) = (0..periods.0.len(), apps.iter().map(|app| AppFilter::named(&app.app)).collect());
-        let (found, _) = query.gather(Scan { apps: named, periods, keep: Reduction::Apps }, &self.consistency).await?;
+        let (found, _) =
+            query.run_scan(Scan { apps: named, periods, keep: Reduction::Apps }, &self.consistency).await?;
         let curve = |app: &AppRollups| {
             let day = found.apps.iter().find(|day| day.app == app.app);
             hours.clone().map(|hour| Some(figure.of(day?.of(hour)?, &query.settings().sketch).value)).collect()
@@ -195,7 +196,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     if changed.is_some() && given.compare.is_none() {
         return Err(Problem::bad_parameter("by", "a change needs `compare`: hour, day or week"));
     }
-    let figure = (by != "name").then(|| measures.figure("by", changed.unwrap_or(by))).transpose()?;
+    let figure = (by != "name").then(|| measures.parse_statistic("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
         None => matches!(figure, None | Some(Statistic::Below(_) | Statistic::Apdex(_))),
         Some(order @ ("asc" | "desc")) => order == "asc",

@@ -79,7 +79,7 @@ impl RangeQuery<'_> {
         let mut all = Found::default();
         loop {
             let page = vec![("q", quantiles.clone()), ("cursor", all.next.take())];
-            let page: Found = self.ask("hours", [self.arguments.range.parameters(None), page]).await?;
+            let page: Found = self.get("hours", [self.arguments.range.parameters(None), page]).await?;
             all.rollups.extend(page.rollups);
             (all.cut, all.next) = (all.cut.or(page.cut), page.next);
             if all.next.is_none() {
@@ -106,7 +106,7 @@ impl RangeQuery<'_> {
             let from = from.filter(|from| is_before(&own_from, from)).unwrap_or(&own_from);
             let to = to.filter(|to| is_before(to, &own_to)).unwrap_or(&own_to);
             let range = vec![("from", Some(from.to_owned())), ("to", Some(to.to_owned()))];
-            self.ask::<Box<RawValue>>("summary", [range, self.arguments.measures.parameters()]).await
+            self.get::<Box<RawValue>>("summary", [range, self.arguments.measures.parameters()]).await
         });
         let rollups = stream::iter(summaries).buffered(DAYS_AT_ONCE).try_collect().await?;
         Ok(Found { rollups, ..hours })
@@ -114,7 +114,7 @@ impl RangeQuery<'_> {
 
     async fn total(&self) -> Result<Found, Failure> {
         let Arguments { range, measures, compare, .. } = self.arguments;
-        let total: Box<RawValue> = self.ask("summary", [range.parameters(*compare), measures.parameters()]).await?;
+        let total: Box<RawValue> = self.get("summary", [range.parameters(*compare), measures.parameters()]).await?;
         Ok(Found { cut: Row::read(&total)?.cut, rollups: vec![total], next: None })
     }
 
@@ -129,7 +129,7 @@ impl RangeQuery<'_> {
         // A series does not tell an unknown app from one without events in the range. This does.
         let to = range.to.clone().filter(|_| range.from.is_none());
         let first = vec![("to", to), ("tz", range.zone())];
-        let first: Found = self.ask("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
+        let first: Found = self.get("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
         let Some(hour) = first.rollups.first() else { return Ok(first) };
         // Without a range a series is of one day, and this command of all: from the app's first step to its last.
         if range.from.is_none() && range.last.is_none() {
@@ -139,12 +139,12 @@ impl RangeQuery<'_> {
             }
         }
         given.push(("step", Some(step.name().to_owned())));
-        self.ask("series", [given, measures.parameters()]).await
+        self.get("series", [given, measures.parameters()]).await
     }
 
-    async fn ask<T: DeserializeOwned>(&self, what: &str, parameters: [Parameters; 2]) -> Result<T, Failure> {
+    async fn get<T: DeserializeOwned>(&self, what: &str, parameters: [Parameters; 2]) -> Result<T, Failure> {
         let mut parameters = parameters.concat();
         parameters.push(("app_id", Some(self.arguments.app.clone())));
-        self.asker.ask(what, parameters).await
+        self.asker.get(what, parameters).await
     }
 }

@@ -84,7 +84,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let has_curves = format == Format::Table && screen.has_charts && *limit <= CURVES_MAX && compare.is_none();
     let size = vec![("limit", Some(limit.to_string())), ("curve", has_curves.then(|| shown.to_owned()))];
     let answer: Box<RawValue> =
-        asker.ask("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
+        asker.get("top", [arguments.ranking(), range.parameters(*compare), size].concat()).await?;
     let top: Top = serde_json::from_str(answer.get()).map_err(unreadable)?;
     if top.total.is_none() {
         if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {

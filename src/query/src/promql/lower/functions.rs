@@ -40,7 +40,7 @@ impl Lowering {
                 self.over_time(reduce, range)
             }
             (_, [parameters @ .., distribution]) if name.starts_with("histogram_") => {
-                let figure = self.figure(name, parameters)?;
+                let figure = self.parse_statistic(name, parameters)?;
                 self.distribution(figure, distribution)
             }
             _ => self.of_each_sample(name, &arguments),
@@ -73,7 +73,7 @@ impl Lowering {
     }
 
     /// The figure that a function of histograms stands for.
-    fn figure(&mut self, name: &str, parameters: &[&Expr]) -> Result<Statistic, PromqlError> {
+    fn parse_statistic(&mut self, name: &str, parameters: &[&Expr]) -> Result<Statistic, PromqlError> {
         match (name, parameters) {
             ("histogram_count", []) => Ok(Statistic::Count),
             ("histogram_sum", []) => Ok(Statistic::Sum),

@@ -4,7 +4,7 @@ use super::{ApiRequest, too_long};
 use futures::TryStreamExt as _;
 use hourmark_model::domain::Window;
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::promql::{Budget, Columns, Plan, Reading, Shape, Steps, answer};
+use hourmark_query::promql::{Budget, Columns, Plan, Reading, Shape, Steps, render};
 use hourmark_query::scan::Scan;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ impl ApiRequest {
         }
         let warning = (window != self.query.conditions().window())
             .then(|| "some hours of this range have no quarters, so all samples are of whole hours".to_owned());
-        Ok(self.query.tasks().in_turn(move || answer(&plan, &columns, (read, budget), shape, warning)).await?)
+        Ok(self.query.tasks().in_turn(move || render(&plan, &columns, (read, budget), shape, warning)).await?)
     }
 
     async fn read(&self, mut reading: Reading, scan: Scan) -> Result<Reading, Error> {
