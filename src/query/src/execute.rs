@@ -102,19 +102,21 @@ impl Query {
         Query { inner: Arc::new(inner) }
     }
 
+    /// Returns the timeouts, limits and sketch configuration that queries use.
     pub fn settings(&self) -> &Settings {
         &self.inner.settings
     }
 
-    pub fn stored(&self) -> &dyn StoredReads {
+    pub(crate) fn stored(&self) -> &dyn StoredReads {
         &*self.inner.stored
     }
 
+    /// Returns the node's clock and the cluster settings that can change at run time.
     pub fn conditions(&self) -> &dyn Conditions {
         &*self.inner.conditions
     }
 
-    pub fn range_limit(&self) -> &RangeLimit {
+    pub(crate) fn range_limit(&self) -> &RangeLimit {
         &self.inner.range_limit
     }
 
@@ -122,18 +124,22 @@ impl Query {
         self.inner.partitions.all()
     }
 
+    /// Returns the cache of serialized responses for single hours.
     pub fn response_cache(&self) -> &ResponseCache {
         &self.inner.response_cache
     }
 
+    /// Returns the limit that each response body must be counted against before it is sent.
     pub fn unread_limit(&self) -> &UnreadLimit {
         &self.inner.unread_limit
     }
 
+    /// Returns the runner for work that takes too long for an async thread.
     pub fn tasks(&self) -> &Tasks {
         &self.inner.tasks
     }
 
+    /// Returns the node's query counters and latency histogram.
     pub fn metrics(&self) -> &QueryMetrics {
         &self.inner.metrics
     }

@@ -1,36 +1,44 @@
-//! Answers questions about rollups at any node.
+//! The read path: runs queries over rollups on any node. The HTTP routes are in `hourmark-server`.
 //!
 //! ```text
-//!   the node that is asked                 the partition's leader
-//!   http ──▶ execute ─────── message ─────▶ serve ──▶ led_partitions: stored rows + open windows
-//!               │
-//!               └─ local: stored rows
+//!   node that receives the query                   leader of the partition
+//!   Query ───────────── read::message ───────────▶ LedPartitions: stored rows + open windows
+//!     └─ consistency=local: this node's stored rows
 //! ```
 //!
-//! - `linearizable` (default): the answer includes every event that was acknowledged before the question was asked. So the leader is
-//!   always asked, and confirms with a majority that it still leads.
-//! - `local`: the answer is what this node's replica has stored. It comes at once, even without a majority, and says in `as_of` how
-//!   current it is. With `after=TOKEN` it waits until the replica has that write.
+//! # Consistency
 //!
-//! Three things make frequent questions cheap, and none of them ever gives an old answer: `shared` lets concurrent questions for the same
-//! hour share a read, `rollup_cache` saves sending a rollup that has not changed, and `response_cache` saves computing its answer.
+//! - `linearizable` (default): the result includes every event that was acknowledged before the query arrived. The query always goes
+//!   to the leader, which confirms with a quorum that it is still the leader.
+//! - `local`: the result is what this node's replica has stored. It needs no quorum, and `as_of` reports how current it is. With
+//!   `after=TOKEN`, the query first waits until the replica contains that write.
 //!
-//! Questions over many apps are a `scan` of all partitions, of whose pages `gathered` keeps what is wanted.
+//! # Modules
 //!
-//! This module reaches the rest of the node through four traits: [`Partitions`] (the cluster), [`StoredReads`] (this node's stored rows),
-//! [`LeaderReads`] (open windows) and [`Conditions`] (clock and settings).
+//! | module | job |
+//! |---|---|
+//! | [`request`], [`response`] | parse and validate parameters; define the JSON responses |
+//! | `execute` | [`Query`], the entry point: reads the local replica or calls the leader, and retries |
+//! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
+//! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
+//! | [`promql`] | turns PromQL into scans, and evaluates their results |
+//! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
+//! | [`limits`] | bounds the memory that large queries use |
+//!
+//! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
+//! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).
 
 pub mod cache;
 pub mod error;
-pub mod execute;
+mod execute;
 pub mod limits;
 pub mod promql;
-pub mod read;
+mod read;
 pub mod request;
 pub mod response;
 pub mod scan;
 mod settings;
-pub mod state;
+mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

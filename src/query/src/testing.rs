@@ -21,6 +21,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use crate::read::message::{LeaderResponse, ResponseRow, encode_response};
+pub use crate::state::{HourState, Version};
+
 /// What leaders do when they are asked.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Leaders {
@@ -62,21 +65,30 @@ pub struct Fake {
     partitions: u16,
     /// How many stored rows one read returns at most, even if it is asked for more.
     pub stored_rows_max: usize,
+    /// The time that the clock reports. It does not advance.
     pub now: EventTime,
+    /// The window length that the cluster is set to.
     pub window: Window,
+    /// Whether all nodes support scans. Set it to `false` to imitate a rolling upgrade.
     pub can_scan: bool,
+    /// Runs long computations. Replace it to observe or delay them.
     pub tasks: Tasks,
+    /// The metrics that queries update.
     pub metrics: Metrics,
+    /// The settings of each [`Query`] that is created afterwards.
     pub settings: Settings,
 }
 
+/// How long an hour stays open after its end in this cluster.
 pub const LATENESS: Duration = Duration::from_secs(600);
 
+/// Returns the app id `name`. Panics if the name is invalid.
 pub fn app(name: &str) -> AppId {
-    AppId::new(name).unwrap()
+    AppId::new(name).expect("tests use valid app ids")
 }
 
 impl Fake {
+    /// Creates a cluster without events, in which every partition has a leader and a local replica.
     pub fn new(partitions: u16) -> Fake {
         let state = State {
             stored: BTreeMap::new(),
@@ -103,20 +115,21 @@ impl Fake {
         }
     }
 
+    /// Creates a [`Query`] that reads this cluster, with empty caches.
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
         let (tasks, metrics) = (self.tasks.clone(), self.metrics.query.clone());
         Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), tasks, settings, metrics)
     }
 
+    /// Returns the leaders' side of reads, for tests that bypass the messages between nodes.
     pub fn leader(&self) -> LedPartitions {
         LedPartitions::new(Arc::new(self.clone()), Arc::new(self.clone()), self.settings.sketch.clone(), LATENESS)
     }
 
     /// Records an event in the open windows.
     pub fn record(&self, name: &str, hour: u32, ns: u64) {
-        let is_late = super::state::HourState::of(Hour(hour), 0, self.state().watermark_ms, LATENESS)
-            != super::state::HourState::Open;
+        let is_late = HourState::of(Hour(hour), 0, self.state().watermark_ms, LATENESS) != HourState::Open;
         let mut state = self.state();
         let rollup = state.open.entry((app(name), Hour(hour))).or_default();
         rollup.record(ResponseTime(ns), is_late, &self.settings.sketch);
@@ -148,6 +161,7 @@ impl Fake {
         self.state().stored.extend((0..count).map(|step| ((app(name), Hour(hour + step)), row.clone())));
     }
 
+    /// Sets the watermark of both the stored rows and the leader's aggregator.
     pub fn set_watermark(&self, watermark_ms: u64) {
         self.store_watermark(watermark_ms);
         self.state().open_watermark_ms = watermark_ms;
@@ -158,10 +172,12 @@ impl Fake {
         self.state().watermark_ms = watermark_ms;
     }
 
+    /// Sets how leaders react to further requests.
     pub fn set_leaders(&self, leaders: Leaders) {
         self.state().leaders = leaders;
     }
 
+    /// Makes all further reads of stored rows fail with [`ReadError::NoReplica`].
     pub fn lose_replica(&self) {
         self.state().has_replica = false;
     }
@@ -173,15 +189,16 @@ impl Fake {
 
     /// How many bytes the newest answer of a leader has.
     pub fn response_bytes(&self) -> usize {
-        *self.state().response_bytes.last().unwrap()
+        *self.state().response_bytes.last().expect("a leader has responded")
     }
 
+    /// Returns how many requests the leaders have served.
     pub fn response_count(&self) -> usize {
         self.state().response_bytes.len()
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock().expect("no test panics while it holds the lock")
     }
 
     fn is_of(&self, partition: PartitionId, app: &AppId) -> bool {
@@ -380,7 +397,7 @@ impl Partitions for Fake {
             }
             Leaders::Moved(times) => {
                 self.set_leaders(if times <= 1 { Leaders::Answer } else { Leaders::Moved(times - 1) });
-                Ok(crate::read::message::encode_response(&Err(ReadError::NotLeader)))
+                Ok(encode_response(&Err(ReadError::NotLeader)))
             }
             Leaders::Send(bytes) => Ok(bytes),
         }

@@ -1,5 +1,5 @@
 //! What makes frequent queries cheap. Every entry is checked against the current version, so no result is stale.
 
 pub mod responses;
-pub mod rollups;
-pub mod single_flight;
+pub(crate) mod rollups;
+pub(crate) mod single_flight;

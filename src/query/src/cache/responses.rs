@@ -74,7 +74,7 @@ fn json(answer: &impl Serialize) -> Vec<u8> {
 }
 
 /// Appends a part of an answer to `body`.
-pub fn write_json(body: &mut Vec<u8>, part: &(impl Serialize + ?Sized)) {
+pub(crate) fn write_json(body: &mut Vec<u8>, part: &(impl Serialize + ?Sized)) {
     serde_json::to_writer(body, part).expect("texts and finite numbers always serialize");
 }
 

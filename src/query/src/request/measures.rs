@@ -10,15 +10,20 @@ use utoipa::ToSchema;
 /// The parameters that say what to measure, as they were written.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MeasuresText<'a> {
+    /// Quantiles from 0 to 1, separated by commas.
     pub q: Option<&'a str>,
+    /// The response time below which events are counted: `300`, `300ms` or `0.3s`.
     pub below: Option<&'a str>,
+    /// The Apdex target, in the same format as `below`.
     pub apdex: Option<&'a str>,
+    /// The share of events that should be faster than `below`: `0.999`, `99.9` or `99.9%`.
     pub slo: Option<&'a str>,
 }
 
 /// What to measure.
 #[derive(Debug, Clone)]
 pub struct Measures {
+    /// The quantiles to report, in the order of the request.
     pub quantiles: Vec<Quantile>,
     below: Option<ResponseTime>,
     apdex: Option<ResponseTime>,
@@ -31,6 +36,7 @@ pub struct Measures {
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Measured {
     #[serde(flatten)]
+    #[allow(missing_docs, reason = "a doc comment would change /openapi.json")]
     pub numbers: Numbers,
     /// With `below`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,8 +111,11 @@ pub struct SloResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SloState {
+    /// The objective is met even at the lower bound of the share.
     Met,
+    /// The objective is missed even at the upper bound of the share.
     Missed,
+    /// The estimate is not precise enough to decide.
     WithinBounds,
 }
 
@@ -147,8 +156,11 @@ pub struct Change {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
+    /// The lower bound of the new value is above the upper bound of the earlier value.
     Higher,
+    /// The upper bound of the new value is below the lower bound of the earlier value.
     Lower,
+    /// The bounds of the two values overlap.
     WithinBounds,
 }
 
@@ -170,7 +182,7 @@ impl Measures {
         })
     }
 
-    /// Reads the name of a figure, which stands in the parameter `parameter`.
+    /// Parses the name of a statistic, such as `p99`. An error names `parameter`.
     pub fn parse_statistic(&self, parameter: &'static str, name: &str) -> Result<Statistic, InvalidParameter> {
         let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Statistic::Quantile);
         let figure = match name {

@@ -10,10 +10,10 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// Quantiles that one question may ask for.
-pub const QUANTILES_MAX: usize = 32;
+pub(crate) const QUANTILES_MAX: usize = 32;
 
 /// The quantiles if the question names none.
-pub const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
+pub(crate) const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
 
 /// Hours that one page may have.
 pub const HOURS_MAX: usize = 10_000;
@@ -125,7 +125,9 @@ pub struct AppsParameters {
 #[schema(as = Consistency, rename_all = "snake_case")]
 #[allow(dead_code, reason = "only its schema is used")]
 pub enum ConsistencyName {
+    /// The result includes every event that was acknowledged before the query.
     Linearizable,
+    /// The result is read from the node's own replica.
     Local,
 }
 
@@ -209,11 +211,11 @@ pub fn parse_limit(text: Option<&str>, default: usize, max: usize) -> Result<usi
 }
 
 /// The cursor of a page that begins with `hour`.
-pub fn hour_cursor(hour: Hour) -> String {
+pub(crate) fn hour_cursor(hour: Hour) -> String {
     hour.to_string()[..13].to_owned()
 }
 
-/// Reads a cursor that [`hour_cursor`] made.
+/// Reads a cursor that a page of hours returned as `next`.
 pub fn parse_hour_cursor(text: &str) -> Result<Hour, InvalidParameter> {
     Hour::parse(text).ok_or_else(|| InvalidParameter::new("cursor", "not the next of a page before"))
 }

@@ -53,10 +53,15 @@ pub struct TimeRange {
 /// The length of the points of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
+    /// 15 minutes. Requires a cluster that keeps 15-minute windows.
     Quarter,
+    /// One UTC hour.
     Hour,
+    /// One calendar day in the time zone of the range.
     Day,
+    /// One week from Monday, in the time zone of the range.
     Week,
+    /// One calendar month in the time zone of the range.
     Month,
 }
 

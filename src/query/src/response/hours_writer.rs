@@ -8,7 +8,7 @@ use crate::state::HourRow;
 use hourmark_model::domain::{AppId, Hour, Quantile, SketchConfig};
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The beginning of a serialized [`HoursResponse`](super::HoursAnswer).
+/// The beginning of a serialized [`HoursResponse`](super::HoursResponse).
 pub struct HoursWriter {
     app: AppId,
     quantiles: Vec<Quantile>,

@@ -98,7 +98,10 @@ impl Query {
         Ok(of_parts.flatten_unordered(at_once).boxed())
     }
 
-    /// Like [`Query::summary_of_hours`], for a period that may begin and end within an hour.
+    /// Merges an app's events in a period that may begin and end within an hour. Also returns whether the app has any events.
+    ///
+    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
+    /// feature level 3.
     pub async fn summary(
         &self,
         app: &AppId,

@@ -11,7 +11,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::Token;
-use hourmark_query::execute::Query;
+use hourmark_query::Query;
 use hourmark_query::request::{Consistency, parse_app};
 
 /// Takes `/v1/apps/{app_id}/hours/{hour}` without escapes and with no other parameter than `consistency`.

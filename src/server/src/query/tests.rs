@@ -15,10 +15,10 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use hourmark_model::domain::{Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::HourSelection;
-use hourmark_query::read::message::{LeaderResponse, ResponseRow, encode_response};
 use hourmark_query::response::Numbers;
-use hourmark_query::state::{HourState, Version};
-use hourmark_query::testing::{Fake, LATENESS, Leaders, app};
+use hourmark_query::testing::{
+    Fake, HourState, LATENESS, LeaderResponse, Leaders, ResponseRow, Version, app, encode_response,
+};
 use hourmark_query::{Progress, ReadError};
 use serde_json::{Value, json};
 use std::sync::Arc;
