@@ -7,16 +7,27 @@ use serde_json::value::RawValue;
 /// One number of a rollup.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Statistic {
+    /// The number of events.
     Count,
+    /// The number of events that arrived after their hour was sealed.
     Late,
+    /// The sum of all response times.
     Sum,
+    /// The mean response time.
     Average,
+    /// The shortest response time.
     Min,
+    /// The quantile 0.5.
     Median,
+    /// Any other quantile, from 0 to 1.
     Quantile(f64),
+    /// The longest response time.
     Max,
+    /// The share of events that were faster than `--below`.
     Below,
+    /// The share of the error budget of `--slo` that is spent.
     Budget,
+    /// The Apdex score for the target of `--apdex`.
     Apdex,
 }
 

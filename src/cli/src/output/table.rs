@@ -11,17 +11,24 @@ const GAP: usize = 2;
 /// The colour of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Color {
+    /// The terminal's default style.
     Plain,
+    /// Bold, for column titles.
     Title,
+    /// Green, for an improvement or an objective that is met.
     Good,
+    /// Red, for a regression or an objective that is missed.
     Bad,
+    /// Cyan, for bars and charts.
     Chart,
 }
 
 /// A text in a column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cell {
+    /// The content, without padding or escape sequences.
     pub text: String,
+    /// The style that is applied if the terminal supports colours.
     pub tone: Color,
 }
 

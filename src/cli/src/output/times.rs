@@ -9,15 +9,20 @@ use serde::{Deserialize, Serialize};
 /// A range of an answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
+    /// The start of the range, inclusive: RFC 3339, UTC.
     pub from: String,
+    /// The end of the range, exclusive: RFC 3339, UTC.
     pub to: String,
 }
 
 /// Says that an answer is of another range than was asked for.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Cut {
+    /// The range that was requested.
     pub asked: Times,
+    /// The range that the result covers, in whole windows.
     pub answered: Times,
+    /// The window length: `1h` or `15m`.
     pub window: String,
 }
 
@@ -30,6 +35,7 @@ impl Cut {
 
 /// What a row is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[allow(missing_docs, reason = "clap would print doc comments of the variants in --help")]
 pub enum Step {
     #[value(name = "15m")]
     Quarter,
