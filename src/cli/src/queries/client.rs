@@ -59,7 +59,7 @@ impl<'a> QueryClient<'a> {
     }
 
     /// Asks `/v1/{what}`.
-    pub async fn ask<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
+    pub async fn get<T: DeserializeOwned>(&self, what: &str, parameters: Parameters) -> Result<T, Failure> {
         self.client.ask(&self.path(what, parameters), self.asking.timeout).await.map_err(failure)
     }
 
@@ -70,13 +70,13 @@ impl<'a> QueryClient<'a> {
 
     /// A page of the apps that begin with `prefix`.
     pub async fn apps(&self, prefix: Option<&str>, cursor: Option<String>) -> Result<AppsPage, Failure> {
-        self.ask("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
+        self.get("apps", vec![("prefix", prefix.map(str::to_owned)), ("cursor", cursor)]).await
     }
 
     /// The app of this name, if it has events. It is the first of those that begin so.
     pub async fn app(&self, name: &str) -> Result<Option<App>, Failure> {
         let parameters = vec![("prefix", Some(name.to_owned())), ("limit", Some("1".to_owned()))];
-        Ok(self.ask::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
+        Ok(self.get::<AppsPage>("apps", parameters).await?.apps.pop().filter(|app| app.app_id == name))
     }
 
     /// A command of this program that asks the same cluster.
@@ -94,11 +94,15 @@ impl<'a> QueryClient<'a> {
 }
 
 fn failure(error: Error) -> Failure {
+    let reworded = match &error {
+        Error::Refused(response) if response.code == "bad_parameter" => in_flags(&response.detail),
+        _ => None,
+    };
     let failure = Failure::from(error);
-    Failure { message: in_flags(&failure.message).unwrap_or(failure.message), ..failure }
+    Failure { message: reworded.unwrap_or(failure.message), ..failure }
 }
 
-/// The refusal of a parameter, as one of its flag.
+/// Rewords the server's error for a parameter, so that it names flags instead of parameters.
 fn in_flags(message: &str) -> Option<String> {
     let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));

@@ -10,10 +10,10 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// Quantiles that one question may ask for.
-pub const QUANTILES_MAX: usize = 32;
+pub(crate) const QUANTILES_MAX: usize = 32;
 
 /// The quantiles if the question names none.
-pub const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
+pub(crate) const QUANTILES_DEFAULT: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
 
 /// Hours that one page may have.
 pub const HOURS_MAX: usize = 10_000;
@@ -29,9 +29,6 @@ pub const APPS_DEFAULT: usize = 1_000;
 const _: () = assert!(QUANTILES_MAX == 32);
 const _: () = assert!(HOURS_MAX == 10_000 && HOURS_DEFAULT == 1_000);
 const _: () = assert!(APPS_MAX == 1_000 && APPS_DEFAULT == 1_000);
-
-// The structs below repeat fields, because serde cannot refuse unknown parameters of a struct that is put together from others
-// (`flatten` with `deny_unknown_fields`).
 
 /// The parameters of a question for one hour.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
@@ -52,27 +49,14 @@ pub struct HourParameters {
     pub after: Option<String>,
 }
 
-/// The parameters of a question for a page of hours.
+/// The parameters of a query for a page of hours, apart from its time range.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct RangeParameters {
+pub struct HoursParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: all.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Hours that begin before this moment. Default: all.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Hours of a page; as CSV 10000 by default.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
     pub limit: Option<String>,
@@ -88,7 +72,7 @@ pub struct RangeParameters {
     pub after: Option<String>,
 }
 
-/// The parameters of a question for a summary.
+/// The parameters of a query for a summary, apart from its time range.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -96,19 +80,6 @@ pub struct SummaryParameters {
     /// The app, where the path does not name it.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: all.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Hours that begin before this moment. Default: all.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Count the events that took less than so many ms.
     #[param(example = "300")]
     pub below: Option<String>,
@@ -154,7 +125,9 @@ pub struct AppsParameters {
 #[schema(as = Consistency, rename_all = "snake_case")]
 #[allow(dead_code, reason = "only its schema is used")]
 pub enum ConsistencyName {
+    /// The result includes every event that was acknowledged before the query.
     Linearizable,
+    /// The result is read from the node's own replica.
     Local,
 }
 
@@ -238,11 +211,11 @@ pub fn parse_limit(text: Option<&str>, default: usize, max: usize) -> Result<usi
 }
 
 /// The cursor of a page that begins with `hour`.
-pub fn hour_cursor(hour: Hour) -> String {
+pub(crate) fn hour_cursor(hour: Hour) -> String {
     hour.to_string()[..13].to_owned()
 }
 
-/// Reads a cursor that [`hour_cursor`] made.
+/// Reads a cursor that a page of hours returned as `next`.
 pub fn parse_hour_cursor(text: &str) -> Result<Hour, InvalidParameter> {
     Hour::parse(text).ok_or_else(|| InvalidParameter::new("cursor", "not the next of a page before"))
 }

@@ -10,7 +10,8 @@ mod row;
 mod tests;
 
 use super::consistency;
-use super::respond::{Exchange, refusal};
+use super::range::WithRange;
+use super::respond::{Exchange, to_problem};
 use super::series::apps;
 use crate::access::Caller;
 use crate::http::description::Binary;
@@ -26,10 +27,10 @@ use file::{File, Format};
 use futures::stream::{self, TryStreamExt as _};
 use hourmark_model::domain::{Hour, QuarterHour, Window};
 use hourmark_model::format::{AppFilter, Periods};
+use hourmark_query::Query;
 use hourmark_query::error::Error;
-use hourmark_query::execute::Query;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{Cut, RangeText, Step, TimeRange, Times};
+use hourmark_query::request::time_range::{Cut, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
@@ -58,19 +59,6 @@ struct ExportParameters {
     prefix: Option<String>,
     /// Only apps whose names have this in them; ASCII letters in either case.
     contains: Option<String>,
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: a day before `to`.
-    #[param(example = "2026-11-22")]
-    from: Option<String>,
-    /// Windows that begin before this moment. Default: now.
-    #[param(example = "2026-11-23T00")]
-    to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`. The times of rows are UTC all the same.
-    #[param(example = "Europe/Paris")]
-    tz: Option<String>,
     /// `total` (default): one row an app. Or one for each `hour`, `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps
     /// quarters; at most 2500 of them.
     #[param(pattern = "^(total|15m|hour|day|week|month)$")]
@@ -155,22 +143,25 @@ async fn export(
             let why = "HTTP/1.0 cannot tell an export that broke off from a whole one: use 1.1 (nginx: proxy_http_version 1.1)";
             return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
         }
-        let busy = |_| refusal(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
+        let busy = |_| to_problem(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
         let place = places.try_acquire_owned().map_err(busy)?;
-        export.begin(&query, place).await.map_err(|error| refusal(&error))
+        export.begin(&query, place).await.map_err(|error| to_problem(&error))
     };
     exchange.finish(response.await)
 }
 
 impl Export {
-    fn parse(query: &Query, caller: &Caller, given: ExportParameters) -> Result<Export, Problem> {
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, parameters: WithRange<ExportParameters>) -> Result<Export, Problem> {
+        let WithRange { range, others: given } = parameters;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let step = given.step.as_deref().filter(|step| *step != "total");
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let mut measures = Measures::parse(requested, &query.settings().sketch)?;
         // Readers of Parquet refuse two columns of one name.
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
@@ -230,7 +221,7 @@ impl Export {
             false => self.apps.clone(),
         };
         let periods = Periods(vec![QuarterHour(0)..QuarterHour::of(Hour(1))]);
-        Ok(query.gather(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
+        Ok(query.run_scan(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
     }
 
     /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
@@ -247,7 +238,9 @@ impl Export {
         firsts.dedup();
         for firsts in firsts.chunks(PERIODS_MAX) {
             let periods = Periods(firsts.iter().map(|first| *first..QuarterHour(first.0 + 1)).collect());
-            query.gather(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency).await?;
+            query
+                .run_scan(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency)
+                .await?;
         }
         Ok(Plan { periods, times: Times::from(&whole), cut })
     }

@@ -4,8 +4,10 @@
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
+mod csv;
 mod export;
 mod prometheus;
+mod range;
 mod respond;
 mod series;
 mod shortcut;
@@ -21,20 +23,21 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
+use csv::Shape;
 use hourmark_model::domain::{AppId, Window};
 use hourmark_model::format::{AppSelection, HourSelection, Token};
+use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
-use hourmark_query::request::{AppsParameters, Consistency, HourParameters, RangeParameters, SummaryParameters};
-use hourmark_query::response::csv::Shape;
+use hourmark_query::request::time_range::{TimeRange, Times};
+use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
+use range::WithRange;
 use respond::NotFound;
-use respond::{Exchange, answer_hour, refusal, refusal_of_app};
+use respond::{Exchange, app_error_response, respond_with_hour, to_problem};
 use serde::Deserialize;
 use shortcut::HourShortcut;
 use std::sync::Arc;
@@ -60,9 +63,12 @@ pub fn endpoints(query: Query) -> Endpoints {
         .merge(prometheus::routes(query.clone()));
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
+    let mut export_openapi = export::Api::openapi();
+    range::describe(&mut openapi);
+    range::describe(&mut export_openapi);
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
-    openapi.merge(export::Api::openapi());
+    openapi.merge(export_openapi);
     Endpoints { routes, openapi, shortcut: Some(shortcut) }
 }
 
@@ -87,7 +93,7 @@ fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
     openapi.paths.paths = all.into_iter().chain(by_parameter).collect();
 }
 
-/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `LeaderResponse | str`.
+/// Describes `ETag`, `If-None-Match` and CSV. That is no media type of the description, or generated clients would return `Response | str`.
 fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
     let if_none_match = ParameterBuilder::new()
         .name("If-None-Match")
@@ -189,7 +195,7 @@ async fn hour(
     };
     match parse() {
         Ok((app, hour, quantiles, consistency)) => {
-            answer_hour(&query, &headers, app, hour, quantiles, &consistency).await
+            respond_with_hour(&query, &headers, app, hour, quantiles, &consistency).await
         }
         Err(problem) => Exchange::begin(&query, &headers).finish(Err(problem)),
     }
@@ -202,7 +208,7 @@ async fn hour(
     get,
     path = "/v1/apps/{app_id}/hours",
     tag = "query",
-    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), RangeParameters),
+    params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), HoursParameters),
     responses(
         (status = 200, description = "A page of rollups", body = HoursResponse),
         (status = 304, description = "The page is still the one of If-None-Match"),
@@ -220,15 +226,9 @@ async fn hours(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let parameters: RangeParameters = read_parameters(&uri)?;
+        let WithRange::<HoursParameters> { range, others: parameters } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
-        let (from, to, last, tz) = (
-            parameters.from.as_deref(),
-            parameters.to.as_deref(),
-            parameters.last.as_deref(),
-            parameters.tz.as_deref(),
-        );
-        let asked = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let asked = TimeRange::parse(&range, query.conditions().now())?;
         let mut range = asked.hours();
         if let Some(cursor) = &parameters.cursor {
             range.start = range.start.max(request::parse_hour_cursor(cursor)?);
@@ -242,7 +242,7 @@ async fn hours(
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
-            Err(error) => Ok(refusal_of_app(error, &app, None)),
+            Err(error) => Ok(app_error_response(error, &app, None)),
         }
     };
     exchange.finish(response.await)
@@ -271,20 +271,22 @@ async fn summary(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given: SummaryParameters = read_parameters(&uri)?;
+        let WithRange::<SummaryParameters> { range, others: given } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, given.app_id)?;
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let (before, range) = range.with_earlier(given.compare.as_deref())?;
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let measures = Measures::parse(requested, &query.settings().sketch)?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let ask = async |window| {
             let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;
             if summary.hours == 0 {
-                return Ok(Err(refusal_of_app(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
+                return Ok(Err(app_error_response(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
@@ -296,7 +298,7 @@ async fn summary(
             let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
             Ok(Ok((SummaryResponse { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
         };
-        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| refusal(&error))? {
+        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| to_problem(&error))? {
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };
@@ -331,7 +333,7 @@ async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: Hea
             Some(scope) => query.apps_within(scope, &selection, &consistency).await,
             None => query.apps(&selection, &consistency).await,
         };
-        let (page, as_of) = found.map_err(|error| refusal(&error))?;
+        let (page, as_of) = found.map_err(|error| to_problem(&error))?;
         let next = page.apps.last().filter(|_| page.has_more).map(|last| request::app_cursor(&last.app));
         let answer = AppsResponse { apps: page.apps.iter().map(AppResponse::from).collect(), next, as_of: None };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);

@@ -1,18 +1,18 @@
 //! Turns what a question has found into a response, and counts it.
 
+use super::csv::{Shape, Table};
 use crate::http::{Problem, weight};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour};
+use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::execute::Query;
 use hourmark_query::promql::PromqlError;
 use hourmark_query::request::time_range::{Cut, Times};
 use hourmark_query::request::{Consistency, parse_quantiles};
-use hourmark_query::response::csv::{Shape, Table};
 use hourmark_query::response::{AsOf, HourResponse};
 use serde::Serialize;
 use std::time::Duration;
@@ -77,11 +77,11 @@ impl<'a> Exchange<'a> {
         shape: Shape,
         as_of: Option<&(impl Serialize + Sync)>,
     ) -> Result<Response, Problem> {
-        let json = self.query.unread_limit().count(json).map_err(|error| refusal(&error))?;
+        let json = self.query.unread_limit().count(json).map_err(|error| to_problem(&error))?;
         let convert = move || {
-            let Table { text, next } = Table::of(&json, shape).expect("answers have their shape");
-            let hash = xxh3_128(text.as_bytes());
-            (SerializedResponse::new(text.into(), hash), next)
+            let Table { bytes, next } = Table::of(&json, shape).expect("answers have their shape");
+            let hash = xxh3_128(&bytes);
+            (SerializedResponse::new(bytes, hash), next)
         };
         let (answer, next) = self.query.tasks().in_turn(convert).await;
         let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
@@ -107,7 +107,7 @@ impl<'a> Exchange<'a> {
         let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
         let mut response = Response::new(match is_known {
             true => Body::empty(),
-            false => self.query.unread_limit().count(body(answer)).map_err(|error| refusal(&error))?.into(),
+            false => self.query.unread_limit().count(body(answer)).map_err(|error| to_problem(&error))?.into(),
         });
         let headers = response.headers_mut();
         // Three here, and `Date`, which the server adds.
@@ -135,7 +135,7 @@ impl<'a> Exchange<'a> {
 }
 
 /// Answers a question for one hour. `quantiles`: the parameter `q` as the client wrote it, which must be valid.
-pub async fn answer_hour(
+pub async fn respond_with_hour(
     query: &Query,
     headers: &HeaderMap,
     app: AppId,
@@ -147,17 +147,17 @@ pub async fn answer_hour(
     let response = async {
         let (row, as_of) = match query.hour(&app, hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(refusal_of_app(error, &app, None)),
+            Err(error) => return Ok(app_error_response(error, &app, None)),
         };
         let key = HourKey { app, hour, quantiles };
-        let answer = match query.answer_cache().get(&key, row.version) {
+        let answer = match query.response_cache().get(&key, row.version) {
             Some(answer) => answer,
             None => {
                 let (sketch, rollup) = (&query.settings().sketch, &row.stored.rollup);
                 let quantiles = parse_quantiles(key.quantiles.as_deref())?;
                 let answer = HourResponse::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
                 let answer = SerializedResponse::of(&answer);
-                query.answer_cache().put(key, row.version, &answer);
+                query.response_cache().put(key, row.version, &answer);
                 answer
             }
         };
@@ -167,8 +167,8 @@ pub async fn answer_hour(
 }
 
 /// The refusal of a question about one app. `cut`: if another range was read than was asked for.
-pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
-    let Error::NoEvents { is_known, as_of } = error else { return refusal(&error).into_response() };
+pub fn app_error_response(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
+    let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
     let app = app.as_str();
     let mut detail = match (&as_of, is_known) {
         (None, false) => format!("no event of the app {app:?} has been taken"),
@@ -190,7 +190,7 @@ pub fn refusal_of_app(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
 }
 
 /// The refusal of any question.
-pub fn refusal(error: &Error) -> Problem {
+pub fn to_problem(error: &Error) -> Problem {
     match error {
         Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
         Error::InvalidParameter(invalid) => invalid.clone().into(),

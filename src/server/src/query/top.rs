@@ -1,7 +1,9 @@
 //! `GET /v1/top`: all apps of a range, ranked.
 
 use super::consistency;
-use super::respond::{Exchange, refusal};
+use super::csv::Shape;
+use super::range::WithRange;
+use super::respond::{Exchange, to_problem};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
 use axum::extract::State;
@@ -9,15 +11,14 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::domain::{Statistic, Window};
 use hourmark_model::format::{AppFilter, AppRollups, Periods};
+use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::Error;
-use hourmark_query::execute::Query;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{RangeText, TimeRange, Times};
+use hourmark_query::request::time_range::{TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
-use hourmark_query::response::csv::Shape;
 use hourmark_query::response::overview::{TopApp, TopResponse};
 use hourmark_query::scan::accumulator::{Ranking, Reduction};
 use hourmark_query::scan::{Scan, filters};
@@ -36,19 +37,6 @@ const CURVES_MAX: usize = 200;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct TopParameters {
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`. Default: an hour before `to`.
-    #[param(example = "2026-11-22")]
-    pub from: Option<String>,
-    /// Windows that begin before this moment. Default: now, or all with `from`.
-    #[param(example = "2026-11-23T00")]
-    pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
-    #[param(example = "24h")]
-    pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
-    #[param(example = "Europe/Paris")]
-    pub tz: Option<String>,
     /// Only apps whose names begin with this.
     pub prefix: Option<String>,
     /// Only apps whose names have this in them; ASCII letters in either case.
@@ -119,7 +107,7 @@ pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: 
     let response = async {
         let top = Top::parse(&query, &caller, read_parameters(&uri)?)?;
         let (answer, as_of) =
-            query.in_windows(|window| top.answer(&query, window)).await.map_err(|error| refusal(&error))?;
+            query.in_windows(|window| top.execute(&query, window)).await.map_err(|error| to_problem(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(SerializedResponse::of(&answer), Shape::Top, as_of.as_ref()).await
     };
@@ -127,14 +115,17 @@ pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: 
 }
 
 impl Top {
-    fn parse(query: &Query, caller: &Caller, given: TopParameters) -> Result<Top, Problem> {
-        let (from, to, last, tz) =
-            (given.from.as_deref(), given.to.as_deref(), given.last.as_deref(), given.tz.as_deref());
-        let range = TimeRange::parse(RangeText { from, to, last, tz }, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, parameters: WithRange<TopParameters>) -> Result<Top, Problem> {
+        let WithRange { range, others: given } = parameters;
+        let range = TimeRange::parse(&range, query.conditions().now())?;
         let (before, range) = range.or_last(Duration::from_hours(1)).with_earlier(given.compare.as_deref())?;
-        let (q, below, apdex, slo) =
-            (given.q.as_deref(), given.below.as_deref(), given.apdex.as_deref(), given.slo.as_deref());
-        let mut measures = Measures::parse(MeasuresText { q, below, apdex, slo }, &query.settings().sketch)?;
+        let requested = MeasuresText {
+            q: given.q.as_deref(),
+            below: given.below.as_deref(),
+            apdex: given.apdex.as_deref(),
+            slo: given.slo.as_deref(),
+        };
+        let mut measures = Measures::parse(requested, &query.settings().sketch)?;
         let ranking = ranking(&given, &measures)?;
         // What the apps are ordered by is to be seen.
         if let Some(Statistic::Quantile(quantile)) = ranking.figure
@@ -143,7 +134,7 @@ impl Top {
         {
             measures.quantiles.push(quantile);
         }
-        let curve = given.curve.as_deref().map(|name| measures.figure("curve", name)).transpose()?;
+        let curve = given.curve.as_deref().map(|name| measures.parse_statistic("curve", name)).transpose()?;
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let (prefix, part) = (request::parse_prefix(given.prefix)?, request::parse_part(given.contains)?);
         Ok(Top {
@@ -157,10 +148,10 @@ impl Top {
         })
     }
 
-    async fn answer(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
+    async fn execute(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
         let periods = Periods(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
         let scan = Scan { apps: self.apps.clone(), periods, keep: Reduction::TopK(self.ranking.clone()) };
-        let (found, as_of) = query.gather(scan, &self.consistency).await?;
+        let (found, as_of) = query.run_scan(scan, &self.consistency).await?;
         let (now, measures) = (self.ranking.period, &self.measures);
         let change =
             |before: Option<_>, current: Option<_>| Some(measures.compare(before.filter(|_| now > 0)?, current?));
@@ -189,7 +180,8 @@ impl Top {
         let Some(figure) = self.curve else { return Ok(Vec::new()) };
         let periods = self.range.last_day();
         let (hours, named) = (0..periods.0.len(), apps.iter().map(|app| AppFilter::named(&app.app)).collect());
-        let (found, _) = query.gather(Scan { apps: named, periods, keep: Reduction::Apps }, &self.consistency).await?;
+        let (found, _) =
+            query.run_scan(Scan { apps: named, periods, keep: Reduction::Apps }, &self.consistency).await?;
         let curve = |app: &AppRollups| {
             let day = found.apps.iter().find(|day| day.app == app.app);
             hours.clone().map(|hour| Some(figure.of(day?.of(hour)?, &query.settings().sketch).value)).collect()
@@ -204,7 +196,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     if changed.is_some() && given.compare.is_none() {
         return Err(Problem::bad_parameter("by", "a change needs `compare`: hour, day or week"));
     }
-    let figure = (by != "name").then(|| measures.figure("by", changed.unwrap_or(by))).transpose()?;
+    let figure = (by != "name").then(|| measures.parse_statistic("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
         None => matches!(figure, None | Some(Statistic::Below(_) | Statistic::Apdex(_))),
         Some(order @ ("asc" | "desc")) => order == "asc",

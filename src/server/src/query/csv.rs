@@ -1,0 +1,116 @@
+//! Converts a JSON response to CSV for spreadsheets.
+//!
+//! The input is the serialized response, because that is the only complete form of a cached hour or of a page of hours. Numbers are
+//! copied as text, so both formats have the same digits.
+
+use hourmark_api::csv::{Dialect, Writer, escape_formula, spreadsheet_time};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// The kind of a response, which determines its rows and columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    Hour,
+    Hours,
+    Summary,
+    Apps,
+    Top,
+    Series,
+}
+
+/// A response as CSV.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Table {
+    /// The header, and a line for each hour or app.
+    pub bytes: Vec<u8>,
+    /// The `cursor` of the next page.
+    pub next: Option<String>,
+}
+
+type Object<'a> = BTreeMap<&'a str, &'a RawValue>;
+
+#[derive(Deserialize)]
+struct Page<'a> {
+    #[serde(borrow, alias = "apps", alias = "points")]
+    hours: Vec<&'a RawValue>,
+    next: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Quantile<'a> {
+    q: f64,
+    #[serde(borrow)]
+    value_ms: &'a RawValue,
+}
+
+const NUMBERS: [&str; 7] = ["count", "late", "average_ms", "min_ms", "max_ms", "median_ms", "sum_ms"];
+const MEASURES: [(&str, &str); 4] = [("below", "count"), ("below", "share"), ("apdex", "value"), ("slo", "spent")];
+const TIMES: [&str; 5] = ["hour", "from", "to", "first_hour", "last_hour"];
+
+impl Shape {
+    /// Returns the columns that come before the quantiles.
+    fn columns(self) -> Vec<&'static str> {
+        match self {
+            Shape::Hour | Shape::Hours => [&["hour", "state"][..], &NUMBERS].concat(),
+            Shape::Summary => [&["from", "to", "hours"][..], &NUMBERS].concat(),
+            Shape::Apps => vec!["app_id", "first_hour", "last_hour"],
+            Shape::Top => [&["app_id"][..], &NUMBERS].concat(),
+            Shape::Series => [&["from", "to"][..], &NUMBERS].concat(),
+        }
+    }
+}
+
+impl Table {
+    /// Converts a JSON response of this shape.
+    pub fn of(json: &[u8], shape: Shape) -> serde_json::Result<Table> {
+        let Page { hours: rows, next } = match shape {
+            Shape::Hours | Shape::Apps | Shape::Top | Shape::Series => serde_json::from_slice(json)?,
+            Shape::Hour | Shape::Summary => Page { hours: vec![serde_json::from_slice(json)?], next: None },
+        };
+        let columns = shape.columns();
+        let mut writer = Writer::new(Dialect::Spreadsheet);
+        if rows.is_empty() {
+            writer.write_row(&columns);
+        }
+        for (index, row) in rows.into_iter().enumerate() {
+            let row: Object<'_> = serde_json::from_str(row.get())?;
+            let requested = requested_statistics(&row)?;
+            if index == 0 {
+                let requested_columns = requested.iter().map(|(column, _)| column.as_str());
+                writer.write_row(columns.iter().copied().chain(requested_columns));
+            }
+            for column in &columns {
+                writer.write_field(field(column, row[column])?);
+            }
+            writer.write_row(requested.iter().map(|(_, number)| number));
+        }
+        Ok(Table { bytes: writer.take(), next })
+    }
+}
+
+/// Returns the name and value of each column that depends on the request: the quantiles, then the other measures.
+fn requested_statistics<'a>(row: &Object<'a>) -> serde_json::Result<Vec<(String, &'a str)>> {
+    let mut statistics = Vec::new();
+    if let Some(&quantiles) = row.get("quantiles") {
+        for quantile in serde_json::from_str::<Vec<Quantile<'a>>>(quantiles.get())? {
+            statistics.push((format!("q{}", quantile.q), quantile.value_ms.get()));
+        }
+    }
+    for (name, field) in MEASURES {
+        if let Some(&measure) = row.get(name) {
+            let fields: Object<'a> = serde_json::from_str(measure.get())?;
+            statistics.push((format!("{name}_{field}"), fields[field].get()));
+        }
+    }
+    Ok(statistics)
+}
+
+fn field(column: &str, value: &RawValue) -> serde_json::Result<String> {
+    let is_string = value.get().starts_with('"');
+    if !is_string {
+        return Ok(value.get().to_owned());
+    }
+    let text: String = serde_json::from_str(value.get())?;
+    Ok(if TIMES.contains(&column) { spreadsheet_time(&text) } else { escape_formula(&text) })
+}
