@@ -79,16 +79,24 @@ fn retention(settings: &Settings) -> Result<Retention, Problem> {
     Ok(retention)
 }
 
-/// Minutes are refused even if they make whole hours, because whoever writes `60m` may mean months.
+/// Parses a retention, which must be a whole number of hours: rounding it down would delete data early.
+///
+/// Minutes are rejected even if they add up to whole hours, because someone who writes `60m` may mean months.
 fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     if text == FOREVER {
         return Ok(None);
     }
-    let duration = parse_duration(text).filter(|_| !text.contains(['m', 's']));
-    let hours = duration.and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok()).filter(|hours| *hours > 0);
+    let mut units = text.split(|letter: char| !letter.is_alphabetic()).filter(|unit| !unit.is_empty());
+    let has_only_large_units = units.all(|unit| unit.starts_with(['h', 'd', 'w']));
+    let hours = parse_duration(text).filter(|_| has_only_large_units).and_then(whole_hours).filter(|hours| *hours > 0);
     let refusal =
         || Problem::bad_parameter(name, format!("{text:?} is not hours or days, like 36h or 90d, or {FOREVER}"));
     hours.map(Some).ok_or_else(refusal)
+}
+
+fn whole_hours(duration: Duration) -> Option<u32> {
+    let hours = u32::try_from(duration.as_secs() / 3600).ok()?;
+    (Duration::from_hours(hours.into()) == duration).then_some(hours)
 }
 
 fn written(expiry: &Expiry, window: Window) -> Settings {
@@ -101,5 +109,20 @@ fn written(expiry: &Expiry, window: Window) -> Settings {
         retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, text(hours))).collect(),
         window: Some(window),
         revision: Some(expiry.revision),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retention_is_whole_hours_and_is_never_rounded() {
+        for (text, expected) in [("36h", 36), ("90d", 2160), ("2w", 336), ("1.5d", 36), ("2days", 48), ("1d 12h", 36)] {
+            assert_eq!(hours("retention", text), Ok(Some(expected)), "{text}");
+        }
+        for text in ["1.5h", "0.5h", "1.01d", "0", "0h", "60m", "3600s", "1h60m", "3M", "1y"] {
+            assert!(hours("retention", text).is_err(), "{text}");
+        }
     }
 }
