@@ -14,6 +14,27 @@ pub const FILTER_DEFAULT: &str = "warn,hourmark=info,cluster=info,openraft=error
 /// are normal while nodes come and go.
 pub const FILTER_QUIET: &str = "warn,openraft=error,cluster::transport=error,cluster::membership::enter=error";
 
+/// Log targets of released versions, and where their code is now. Filters that name these modules keep working.
+const MOVED_TARGETS: &[(&str, &str)] = &[
+    ("hourmark::access::http", "hourmark_server::access"),
+    ("hourmark::access", "hourmark_server::access"),
+    ("hourmark::admin", "hourmark_server::admin"),
+    ("hourmark::aggregate", "hourmark_aggregate"),
+    ("hourmark::client", "hourmark_client"),
+    ("hourmark::http", "hourmark_server::http"),
+    ("hourmark::node", "hourmark_node"),
+    ("hourmark::query", "hourmark_query"),
+    ("hourmark::rollup", "hourmark_store"),
+    ("cluster::admission", "cluster::control::admission"),
+    ("cluster::announce", "cluster::control::announce"),
+    ("cluster::encryption", "cluster::control::encryption"),
+    ("cluster::environment", "cluster_base::environment"),
+    ("cluster::level", "cluster::control::level"),
+    ("cluster::hosting", "cluster::control::hosting"),
+    ("cluster::rejoin", "cluster::startup::rejoin"),
+    ("cluster::steward", "cluster::control::controller"),
+];
+
 /// The filter is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error("reading the log filter {filter:?}")]
@@ -26,13 +47,8 @@ pub struct Error {
 ///
 /// A second call has no effect: the first subscriber of a process stays.
 pub fn start(filter: &str) -> Result<(), Error> {
-    let wanted = if filter.contains(cluster::HISTORY) {
-        filter.to_owned()
-    } else {
-        format!("{filter},{}=off", cluster::HISTORY)
-    };
     let env_filter =
-        EnvFilter::builder().parse(wanted).map_err(|source| Error { filter: filter.to_owned(), source })?;
+        EnvFilter::builder().parse(directives(filter)).map_err(|source| Error { filter: filter.to_owned(), source })?;
     let subscriber = tracing_subscriber::fmt()
         .compact()
         .with_env_filter(env_filter)
@@ -46,6 +62,18 @@ pub fn start(filter: &str) -> Result<(), Error> {
     Ok(())
 }
 
+/// Translates a user's filter to the directives that are applied.
+fn directives(filter: &str) -> String {
+    let mut directives = filter.to_owned();
+    for (released, current) in MOVED_TARGETS {
+        directives = directives.replace(released, current);
+    }
+    if !filter.contains(cluster::HISTORY) {
+        directives += &format!(",{}=off", cluster::HISTORY);
+    }
+    directives
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -55,6 +83,12 @@ mod tests {
         assert!(EnvFilter::builder().parse(FILTER_DEFAULT).is_ok());
         let error = start("cluster=loudly").unwrap_err();
         assert!(error.to_string().contains("cluster=loudly"));
+    }
+
+    #[test]
+    fn filters_may_name_the_targets_of_released_versions() {
+        let translated = directives("warn,hourmark::rollup=debug,cluster::steward=off,history=debug");
+        assert_eq!(translated, "warn,hourmark_store=debug,cluster::control::controller=off,history=debug");
     }
 
     #[test]
