@@ -76,7 +76,8 @@ fn imported_paths(module: &Module, text: &str) -> Vec<Module> {
 
 /// For each module, the modules that it imports from, except its own ancestors and descendants.
 fn imports() -> BTreeMap<Module, BTreeSet<Module>> {
-    let texts: BTreeMap<_, _> = sources().into_iter().filter_map(|(file, text)| Some((module_of(&file)?, text))).collect();
+    let texts: BTreeMap<_, _> =
+        sources().into_iter().filter_map(|(file, text)| Some((module_of(&file)?, text))).collect();
     let mut imports = BTreeMap::new();
     for (module, text) in &texts {
         let mut imported = BTreeSet::new();

@@ -52,7 +52,10 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("purged-behind-durable", "docs/internals/architecture.md, The one invariant"),
     ("replicas-identical", "docs/internals/architecture.md, Replicas with equal consumed have equal digests"),
     ("conserved", "docs/internals/architecture.md, Events in the log = counted + duplicate + quarantined"),
-    ("bounded", "docs/reference/configuration.md, inflight_bytes_max, log_bytes_max; docs/internals/architecture.md, purging"),
+    (
+        "bounded",
+        "docs/reference/configuration.md, inflight_bytes_max, log_bytes_max; docs/internals/architecture.md, purging",
+    ),
     ("stays-up", "docs/reference/guarantees.md, Failures: what stops a node"),
     ("serves-again", "docs/reference/guarantees.md, Failures"),
     ("writes-go-on", "docs/reference/guarantees.md, Failures"),

@@ -69,7 +69,8 @@ pub(super) async fn create_key(
             (secret.hash(), Some(secret.reveal().to_owned()))
         }
     };
-    let (name, key) = (&request.name, request.key(hash, gate.environment().clock.now_ms())?);
+    let name = &request.name;
+    let key = new_key(&request, hash, gate.environment().clock.now_ms())?;
     gate.updated_cluster()?;
     audit.begin(&format!("create key {name}: {}", described(&key)), false).await?;
     let changed = change(&gate, |keys| add(keys, name, &key)).await?;
@@ -111,27 +112,25 @@ pub(super) async fn remove_key(
     change(&gate, |keys| remove(keys, &name, opens, now_ms)).await.map(Json)
 }
 
-impl KeyRequest {
-    fn key(&self, hash: SecretHash, now_ms: u64) -> Result<Key, Problem> {
-        check_name(&self.name).map_err(|why| Problem::bad_parameter("name", why))?;
-        let rights: BTreeSet<Right> = self.can.iter().copied().collect();
-        if rights.is_empty() {
-            return Err(Problem::bad_parameter("can", "takes at least one of write, read and admin"));
-        }
-        let apps = self.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
-        let limit = |name, limit: Option<u64>| match limit {
-            Some(0) => Err(Problem::bad_parameter(name, "must be at least 1; leave it out for no limit")),
-            limit => Ok(limit),
-        };
-        let quota = Quota {
-            events_per_second: limit("events_per_second", self.events_per_second)?,
-            new_apps_per_hour: limit("new_apps_per_hour", self.new_apps_per_hour)?,
-            bytes_in_flight: limit("bytes_in_flight", self.bytes_in_flight)?,
-        };
-        let expires_ms = self.expires.as_deref().map(|text| expiry(text, now_ms)).transpose()?;
-        let apps = apps.map_err(|why| Problem::bad_parameter("apps", why))?;
-        Ok(Key { hash, rights, apps, created_ms: now_ms, expires_ms, quota })
+fn new_key(request: &KeyRequest, hash: SecretHash, now_ms: u64) -> Result<Key, Problem> {
+    check_name(&request.name).map_err(|why| Problem::bad_parameter("name", why))?;
+    let rights: BTreeSet<Right> = request.can.iter().copied().collect();
+    if rights.is_empty() {
+        return Err(Problem::bad_parameter("can", "takes at least one of write, read and admin"));
     }
+    let apps = request.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
+    let limit = |name, limit: Option<u64>| match limit {
+        Some(0) => Err(Problem::bad_parameter(name, "must be at least 1; leave it out for no limit")),
+        limit => Ok(limit),
+    };
+    let quota = Quota {
+        events_per_second: limit("events_per_second", request.events_per_second)?,
+        new_apps_per_hour: limit("new_apps_per_hour", request.new_apps_per_hour)?,
+        bytes_in_flight: limit("bytes_in_flight", request.bytes_in_flight)?,
+    };
+    let expires_ms = request.expires.as_deref().map(|text| expiry(text, now_ms)).transpose()?;
+    let apps = apps.map_err(|why| Problem::bad_parameter("apps", why))?;
+    Ok(Key { hash, rights, apps, created_ms: now_ms, expires_ms, quota })
 }
 
 fn described(key: &Key) -> String {

@@ -10,10 +10,10 @@
 //! - Batches survive a crash in the order in which they were applied: if one is there, so are all before it.
 //! - What was applied before a successful [`RowStore::flush`] survives a power cut.
 
-pub mod damage;
-pub mod guarded;
+pub(crate) mod damage;
+pub(crate) mod guarded;
 pub mod journal;
-pub mod keys;
+pub(crate) mod keys;
 pub mod sled;
 
 use super::error::Error;

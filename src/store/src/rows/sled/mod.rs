@@ -13,9 +13,9 @@
 //!   times when it is read.
 //! - It never gives back what removed rows took. So a store that is mostly that is [replaced by a copy](super::sled::copy).
 
-pub mod copy;
-pub mod opening;
-pub mod redo;
+mod copy;
+pub(crate) mod opening;
+mod redo;
 
 use super::{Change, Parts, Row, RowBatch, RowStore, Syncs, Visit};
 use crate::error::Error;
