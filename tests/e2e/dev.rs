@@ -106,6 +106,10 @@ fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
     let mut dev = start();
     let is_up = || std::fs::read_to_string(&out).unwrap().contains("3 nodes are up");
     eventually("three nodes", || is_up().then_some(()));
+    for node_port in [port, port + 10, port + 20] {
+        let response = request(&format!("127.0.0.1:{node_port}"), "GET", "/v1/cluster", &[], &[]).unwrap();
+        assert_eq!(response.status, 200, "every node has started when the cluster is announced");
+    }
     let first = format!("127.0.0.1:{port}");
     let view = request(&first, "GET", "/v1/cluster", &[], &[]).unwrap().body;
     for number in 1..=3 {

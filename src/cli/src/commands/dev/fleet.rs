@@ -87,8 +87,18 @@ impl Fleet {
     /// Starts the nodes and waits until the cluster is complete; returns false if a signal came first.
     pub async fn start(&mut self, plans: &[Plan], is_fresh: bool) -> Result<bool, Failure> {
         let nodes = plans.len();
-        Ok(self.start_nodes(plans, is_fresh).await?
-            && self.wait_until("whole", Duration::MAX, |view| cluster_view::missing(view, nodes)).await?)
+        let is_whole = self.start_nodes(plans, is_fresh).await?
+            && self.wait_until("whole", Duration::MAX, |view| cluster_view::missing(view, nodes)).await?;
+        if !is_whole {
+            return Ok(false);
+        }
+        // The leader counts a new node as a voter slightly before that node accepts requests.
+        for index in 0..nodes {
+            if !self.wait_ready(index).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Waits up to [`EVEN_MAX`] until leaders are spread over the nodes; returns false if a signal came first.
@@ -102,17 +112,21 @@ impl Fleet {
         let share = Share::of(cores(), plans.len());
         for (index, plan) in plans.iter().enumerate() {
             self.children.push(Child::spawn(plan, share, &self.tasks)?);
-            if index > 0 || !is_fresh {
-                continue;
+            if index == 0 && is_fresh && !self.wait_ready(index).await? {
+                return Ok(false);
             }
-            let mut ready = self.children[0].ready();
-            let event = tokio::select! {
-                Ok(_) = ready.wait_for(|is_ready| *is_ready) => continue,
-                event = self.event() => event,
-            };
-            return self.early_end(event);
         }
         Ok(true)
+    }
+
+    /// Waits until a node has announced that it accepts requests; returns false if a signal came first.
+    async fn wait_ready(&mut self, index: usize) -> Result<bool, Failure> {
+        let mut ready = self.children[index].ready();
+        let event = tokio::select! {
+            Ok(_) = ready.wait_for(|is_ready| *is_ready) => return Ok(true),
+            event = self.event() => event,
+        };
+        self.early_end(event)
     }
 
     /// Waits until `missing` returns `None`, for up to `timeout`; returns false if a signal came first.
