@@ -151,7 +151,8 @@ fn a_node_is_drained_and_removed_and_nothing_is_lost() {
 #[test]
 fn a_node_told_to_stop_hands_over_and_exits_cleanly() {
     // The lease and the election timeout together outlast the hang guard, so only a handover can produce new leaders.
-    let mut cluster = three_with(&["--election-timeout-min", "1m", "--election-timeout-max", "2m"]);
+    let mut cluster =
+        three_with(&["--election-timeout-min", "1m", "--election-timeout-max", "2m", "--stall-timeout", "2m"]);
     cluster.nodes[0].post_surely("p", 1, &everyone());
     assert_eq!(cluster.nodes[0].signal("TERM").code(), Some(0));
     cluster.nodes[1].post_surely("p", 2, &everyone());

@@ -126,6 +126,8 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
     assert!(new.ended().contains("lets no node in without a join token"));
     let token = certs.run(first, &["join-token"]).unwrap();
     new.set("--join-token", &token);
+    // `verify` uses plain HTTP below, and asks this node too as soon as it has a replica.
+    new.set("--allow-plain-http", "true");
     new.start();
     let mut late = Node::new(&directory, "n5", Some(&first.cluster), &["--join-token", &token]);
     certs.for_both(&mut late, "n5");
@@ -133,7 +135,7 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
     assert!(late.ended().contains("is used up"));
     assert!(certs.run(first, &["audit"]).unwrap().contains("certificate n4, join token"));
 
-    outcome(&["verify", "--server", &cluster.nodes[2].http]).unwrap();
+    eventually("identical replicas", || outcome(&["verify", "--server", &cluster.nodes[2].http]).ok());
 
     let second = &mut cluster.nodes[1];
     for extension in ["pem", "key"] {

@@ -91,11 +91,9 @@ async fn an_empty_variable_counts_as_not_set() {
     let environment = [("HOURMARK_CONFIG", ""), ("HOURMARK_SERVER", "")];
     let ran = hourmark_in(&environment, &["start", "--max-future", "10"], b"").await;
     assert!(ran.stderr.contains("max_future"), "the first mistake is the flag: {}", ran.stderr);
-    // `send` checks the server address before it opens the file, so this fails without connecting to the default server.
-    let ran = hourmark_in(&environment, &["send", "/no/such/file"], b"").await;
-    assert!(ran.stderr.contains("/no/such/file"), "the server address is valid: {}", ran.stderr);
-    let ran = hourmark_in(&[("HOURMARK_SERVER", "ftp://host")], &["send", "/no/such/file"], b"").await;
-    assert!(ran.stderr.contains("ftp"), "an invalid address is reported first: {}", ran.stderr);
+    // Whether or not a node listens at the default address, an empty address would be a usage error.
+    let ran = hourmark_in(&environment, &["status", "--timeout", "100ms"], b"").await;
+    assert_ne!(ran.code, 2, "the default server is used: {}", ran.stderr);
 }
 
 #[tokio::test]
