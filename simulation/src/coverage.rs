@@ -103,7 +103,7 @@ thread_local! {
 
 /// Counts that a situation was reached.
 pub fn reached(name: &'static str) {
-    debug_assert!(SITUATIONS.iter().any(|situation| situation.name == name), "{name} is a situation");
+    assert!(SITUATIONS.iter().any(|situation| situation.name == name), "{name} is a situation");
     REACHED.with_borrow_mut(|reached| *reached.entry(name).or_default() += 1);
 }
 
