@@ -220,7 +220,11 @@ impl Node {
     /// All nodes, those that have left among them, and where each was last heard of.
     pub fn known_nodes(&self) -> Vec<(NodeId, NodeState, String)> {
         let state = self.state();
-        state.nodes.keys().map(|id| (*id, state.standing(*id), self.machine.address(*id).unwrap_or_default())).collect()
+        state
+            .nodes
+            .keys()
+            .map(|id| (*id, state.node_state(*id), self.machine.address(*id).unwrap_or_default()))
+            .collect()
     }
 
     /// Whether a node has answered this one lately. One that is alive may still not be reached.
@@ -276,7 +280,7 @@ impl Node {
         let led = self.replicas().into_iter().filter_map(|replica| self.led_report(&replica)).collect();
         let state = self.state();
         let left =
-            state.nodes.keys().copied().filter(|id| state.standing(*id) == NodeState::Left && self.is_alive(*id));
+            state.nodes.keys().copied().filter(|id| state.node_state(*id) == NodeState::Left && self.is_alive(*id));
         Report {
             led,
             accepts_appends: self.context.log.accepts_appends(),

@@ -97,7 +97,7 @@ impl Handler for RequestHandler {
         }
     }
 
-    fn accept_unknown_peer(&self, certificate: Option<&Certificate>, request: Request, reply: Reply) {
+    fn accept_stranger(&self, certificate: Option<&Certificate>, request: Request, reply: Reply) {
         let Some(node) = self.node.get().and_then(Weak::upgrade) else { return };
         let (own, certificate) = (self.incarnation.get().cloned(), certificate.cloned());
         node.clone().environment().tasks.spawn("join", async move {

@@ -64,6 +64,15 @@ fn the_stages_do_not_depend_on_each_other() {
 }
 
 #[test]
+fn the_log_and_the_simulator_do_not_depend_on_the_product() {
+    for package in ["hourmark-cluster", "hourmark-simulation"] {
+        let used = dependencies(package);
+        let product = used.iter().find(|name| name.starts_with("hourmark") && !name.starts_with("hourmark-cluster"));
+        assert_eq!(product, None, "{package}");
+    }
+}
+
+#[test]
 fn wrapped_libraries_are_named_only_by_their_wrapper() {
     let sources = sources();
     for (library, wrapper) in WRAPPED_LIBRARIES {

@@ -234,15 +234,16 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut O
     let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
     let Some(after) = after else { return false };
     let silent = silence.longer_than(after, Instant::now());
-    if let Some((id, from, to)) = next_standing(&state, &silent, is_there) {
+    if let Some((id, from, to)) = next_node_state(&state, &silent, is_there) {
         tracing::warn!(node = %id, ?from, ?to, "a node's standing changes");
         propose(node, &Command::SetStanding { id, from, to }).await;
     }
     // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
     let state = node.state();
     let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < since;
-    let may_go =
-        |id: NodeId| next_standing(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some();
+    let may_go = |id: NodeId| {
+        next_node_state(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some()
+    };
     has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go)
 }
 
@@ -261,19 +262,19 @@ fn next_placement(state: &State) -> Option<placement::Placement> {
 
 /// The node whose standing should change, and from what to what. A silent node keeps its share if no other node could take it: two
 /// replicas and a third that may come back are better than two.
-fn next_standing(
+fn next_node_state(
     state: &State,
     silent: &BTreeSet<NodeId>,
     is_alive: impl Fn(NodeId) -> bool,
 ) -> Option<(NodeId, NodeState, NodeState)> {
     let replicas = usize::from(state.cluster.as_ref()?.replication_factor);
-    let is_back = |id: &NodeId| state.standing(*id) == NodeState::Away && is_alive(*id);
+    let is_back = |id: &NodeId| state.node_state(*id) == NodeState::Away && is_alive(*id);
     if let Some(back) = state.members().into_iter().find(is_back) {
         return Some((back, NodeState::Away, NodeState::Active));
     }
     let takers = state.takers();
     let others = takers.iter().filter(|id| is_alive(**id)).count();
-    let gone = takers.into_iter().find(|id| silent.contains(id) && state.standing(*id) == NodeState::Active)?;
+    let gone = takers.into_iter().find(|id| silent.contains(id) && state.node_state(*id) == NodeState::Active)?;
     (others >= replicas).then_some((gone, NodeState::Active, NodeState::Away))
 }
 
@@ -316,7 +317,7 @@ pub async fn propose_until_decided(node: &Arc<Node>, command: &Command) -> Outco
 /// nothing.
 async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness: &Readiness) {
     let state = node.state();
-    let takes = |id: NodeId| state.standing(id) == NodeState::Active;
+    let takes = |id: NodeId| state.node_state(id) == NodeState::Active;
     // By then a leader knows which voters are gone, and one that is too slow has fallen behind.
     let (ready_for, now) = (2 * node.config().alive_timeout, Instant::now());
     let keeps_up = |partition, id| {
@@ -484,10 +485,10 @@ mod tests {
     #[test]
     fn a_silent_node_is_replaced_only_where_others_can_take_its_share() {
         let silent = BTreeSet::from([NodeId(2)]);
-        let next = |state: &State| next_standing(state, &silent, |node| node != NodeId(2));
+        let next = |state: &State| next_node_state(state, &silent, |node| node != NodeId(2));
         assert_eq!(next(&members(4, 3)), Some((NodeId(2), NodeState::Active, NodeState::Away)));
         assert_eq!(next(&members(3, 3)), None);
-        assert_eq!(next_standing(&members(4, 3), &BTreeSet::new(), |_| true), None);
+        assert_eq!(next_node_state(&members(4, 3), &BTreeSet::new(), |_| true), None);
     }
 
     #[test]
@@ -497,7 +498,7 @@ mod tests {
         {
             let mut state = members(4, 3);
             state.apply(Command::SetStanding { id: NodeId(2), from: NodeState::Active, to: standing });
-            assert_eq!(next_standing(&state, &BTreeSet::new(), |_| true), next);
+            assert_eq!(next_node_state(&state, &BTreeSet::new(), |_| true), next);
         }
     }
 

@@ -72,7 +72,7 @@ fn may_be_behind(node: &Node, state: &State) -> bool {
 async fn certified(node: &Node, state: &State) -> Result<BTreeMap<NodeId, String>, String> {
     let progress = node.reports.progress(node.config().alive_timeout);
     // A node that was removed may still hold replicas.
-    let present = state.nodes.keys().filter(|id| state.standing(**id) != NodeState::Left || node.is_alive(**id));
+    let present = state.nodes.keys().filter(|id| state.node_state(**id) != NodeState::Left || node.is_alive(**id));
     let others: Vec<NodeId> = present.copied().filter(|id| *id != node.id()).collect();
     if let Some(id) = others.iter().find(|id| !progress.get(id).is_some_and(|other| other.has_certificate)) {
         return Err(format!("node {id} has no certificate yet, or is away"));

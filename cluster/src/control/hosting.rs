@@ -215,7 +215,7 @@ fn donors(node: &Node, partition: PartitionId) -> Vec<NodeId> {
     if !holders.is_empty() || !is_replicated {
         return holders;
     }
-    state.nodes.keys().copied().filter(|other| is_other(other) && state.standing(*other) != NodeState::Left).collect()
+    state.nodes.keys().copied().filter(|other| is_other(other) && state.node_state(*other) != NodeState::Left).collect()
 }
 
 async fn open_machine(node: &Arc<Node>, partition: PartitionId) -> Result<Arc<dyn StateMachine>, Error> {

@@ -26,7 +26,7 @@ pub async fn run(node: Arc<Node>) {
 pub async fn raise(node: &Arc<Node>) {
     let state = node.state();
     // A node that was removed may still hold replicas.
-    let present = state.nodes.keys().filter(|id| state.standing(**id) != NodeState::Left || node.is_alive(**id));
+    let present = state.nodes.keys().filter(|id| state.node_state(**id) != NodeState::Left || node.is_alive(**id));
     let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
     if let Some(level) = common.filter(|common| *common > state.features.level) {
         tracing::info!(level, "all nodes understand a higher feature level");

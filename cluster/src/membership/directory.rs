@@ -29,7 +29,7 @@ impl Found {
 
 /// Reads the directory. An error if its files contradict each other, or if the one that says which node this is is missing or
 /// damaged.
-pub async fn look(environment: &Environment, config: &Config) -> Result<Found, Error> {
+pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found, Error> {
     let identity = identity::read(environment).await.map_err(|source| match source.kind() {
         io::ErrorKind::InvalidData => Error::IdentityDamaged(source.to_string()),
         _ => Error::Disk { action: "reading the identity", source },

@@ -94,7 +94,7 @@ impl State {
                 }
                 _ => Outcome::Refused,
             },
-            Command::SetStanding { id, from, to } => self.set_standing(id, from, to),
+            Command::SetStanding { id, from, to } => self.set_node_state(id, from, to),
             Command::RemoveNode { id } => self.remove_node(id),
             Command::Place { base, placement } => self.place(base, placement),
             Command::RaiseLevel { members, .. } if !self.members().is_subset(&members) => Outcome::Refused,
@@ -151,13 +151,13 @@ impl State {
     }
 
     /// A node's standing; unknown nodes count as having left.
-    pub fn standing(&self, node: NodeId) -> NodeState {
+    pub fn node_state(&self, node: NodeId) -> NodeState {
         self.nodes.get(&node).map_or(NodeState::Left, |node| node.standing)
     }
 
     /// The partitions that a node should hold: none once it has left, whatever the placement still says.
     pub fn placed_on(&self, node: NodeId) -> Vec<PartitionId> {
-        let is_member = self.standing(node) != NodeState::Left;
+        let is_member = self.node_state(node) != NodeState::Left;
         let placed = self.placement.iter().filter(|(_, nodes)| is_member && nodes.contains(&node));
         placed.map(|(partition, _)| *partition).collect()
     }
@@ -225,7 +225,7 @@ impl State {
         }
     }
 
-    fn set_standing(&mut self, id: NodeId, from: NodeState, to: NodeState) -> Outcome {
+    fn set_node_state(&mut self, id: NodeId, from: NodeState, to: NodeState) -> Outcome {
         let is_last = self.takers() == BTreeSet::from([id]) && to != NodeState::Active;
         let is_for_good = from == NodeState::Left || to == NodeState::Left;
         match self.nodes.get_mut(&id) {
@@ -355,7 +355,7 @@ mod tests {
         assert_eq!(state.apply(set(NodeState::Active, NodeState::Left)), Outcome::Refused);
         state.apply(Command::RemoveNode { id: NodeId(2) });
         assert_eq!(state.apply(set(NodeState::Left, NodeState::Active)), Outcome::Refused);
-        assert_eq!(state.standing(NodeId(2)), NodeState::Left);
+        assert_eq!(state.node_state(NodeId(2)), NodeState::Left);
     }
 
     #[test]

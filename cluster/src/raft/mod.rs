@@ -45,7 +45,7 @@ mod watchdog;
 mod wire;
 
 #[cfg(test)]
-mod suite;
+mod tests;
 
 pub use context::GroupContext;
 pub use group::{Group, WriteError, Written};

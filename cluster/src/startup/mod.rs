@@ -79,7 +79,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     raft::spool::remove_leftovers(&environment).await.map_err(disk("removing what a transfer left behind"))?;
     // Which node this is: by its data directory, or by the cluster that it enters or creates.
     let listener = listen(&environment, &config).await?;
-    let found = directory::look(&environment, &config).await?;
+    let found = directory::inspect(&environment, &config).await?;
     let address = own_address(&config, &*listener, found.address())?;
     let state = found.metadata.as_ref().map(|stored| stored.state.clone()).unwrap_or_default();
     let states = watch::Sender::new(Arc::new(state));
@@ -347,7 +347,7 @@ async fn open_metadata(node: &Arc<Node>, own: &OwnNode) -> Result<(), Error> {
     loop {
         let known = states.wait_for(|state| state.cluster.is_some() && state.nodes.contains_key(&node.id()));
         match timeout(WAIT_LOG_INTERVAL, known).await {
-            Ok(Ok(state)) if state.standing(node.id()) == NodeState::Left => {
+            Ok(Ok(state)) if state.node_state(node.id()) == NodeState::Left => {
                 return Err(Error::Left { cluster: node.cluster, node: node.id() });
             }
             Ok(_) => return Ok(()),

@@ -22,7 +22,7 @@ pub trait Handler: Send + Sync + 'static {
     fn accept(&self, from: Peer, request: Request, reply: Reply);
 
     /// Takes an unknown peer's request instead of [`Handler::accept`], with the certificate that it has shown.
-    fn accept_unknown_peer(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
+    fn accept_stranger(&self, _certificate: Option<&Certificate>, request: Request, reply: Reply) {
         self.accept(Peer::Stranger, request, reply);
     }
 

@@ -60,7 +60,7 @@ const _: () = assert!(HELLO_BYTES <= LIMITS.header_bytes_max && WELCOME_BYTES <=
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hello {
     Node { version: u8, identity: Identity, to: NodeId, lane: Lane },
-    Stranger { version: u8 },
+    UnknownPeer { version: u8 },
 }
 
 /// What the answering side sends.
@@ -161,7 +161,7 @@ impl Hello {
     }
 
     pub(super) fn unknown_peer() -> Hello {
-        Hello::Stranger { version: VERSION }
+        Hello::UnknownPeer { version: VERSION }
     }
 
     /// Whether the caller tells its incarnation to a node that tells its own.
@@ -181,7 +181,7 @@ impl Hello {
     pub(super) fn peer(&self) -> Peer {
         match self {
             Hello::Node { identity, .. } => Peer::Node(identity.node),
-            Hello::Stranger { .. } => Peer::Stranger,
+            Hello::UnknownPeer { .. } => Peer::Stranger,
         }
     }
 
@@ -189,14 +189,14 @@ impl Hello {
     pub(super) fn claim(&self) -> Option<Identity> {
         match self {
             Hello::Node { identity, .. } => Some(*identity),
-            Hello::Stranger { .. } => None,
+            Hello::UnknownPeer { .. } => None,
         }
     }
 
     /// Whether a node with the identity `own` accepts the sender.
     pub(super) fn verdict(&self, own: Identity) -> Acceptance {
         match *self {
-            Hello::Stranger { .. } => Acceptance::Welcome,
+            Hello::UnknownPeer { .. } => Acceptance::Welcome,
             Hello::Node { identity, .. } if identity.cluster != own.cluster => Acceptance::OtherCluster,
             Hello::Node { to, .. } if to != own.node => Acceptance::OtherNode,
             Hello::Node { identity, .. } if identity.node == own.node => Acceptance::SameNode,
@@ -210,7 +210,7 @@ impl Hello {
             Hello::Node { version, identity, to, lane } => {
                 (version, 0, lane_code(lane), identity.node.0, to.0, identity.cluster.0)
             }
-            Hello::Stranger { version } => (version, 1, 0, 0, 0, 0),
+            Hello::UnknownPeer { version } => (version, 1, 0, 0, 0, 0),
         };
         header.put_slice(&[version, role, lane, 0, 0, 0, 0, 0]);
         header.put_u64_le(from);
@@ -232,7 +232,7 @@ impl Hello {
                 let identity = Identity { cluster: ClusterId(cluster), node: NodeId(from) };
                 Ok(Hello::Node { version, identity, to: NodeId(to), lane })
             }
-            (1, Some(Lane::Control)) if (from, to, cluster) == (0, 0, 0) => Ok(Hello::Stranger { version }),
+            (1, Some(Lane::Control)) if (from, to, cluster) == (0, 0, 0) => Ok(Hello::UnknownPeer { version }),
             _ => Err(FrameError::Handshake),
         }
     }
@@ -253,7 +253,7 @@ impl Welcome {
         let Identity { cluster, node } = self.identity;
         let (meant, to) = match *hello {
             Hello::Node { identity, to, .. } => (identity, to),
-            Hello::Stranger { .. } => (self.identity, node),
+            Hello::UnknownPeer { .. } => (self.identity, node),
         };
         match self.verdict {
             // With these two it has not said who it is.
@@ -370,7 +370,7 @@ mod tests {
         let lanes = prop_oneof![Just(Lane::Control), Just(Lane::Bulk)];
         let node = (identities(), any::<u64>(), lanes, VERSION..)
             .prop_map(|(identity, to, lane, version)| Hello::Node { version, identity, to: NodeId(to), lane });
-        prop_oneof![node, (VERSION..).prop_map(|version| Hello::Stranger { version })]
+        prop_oneof![node, (VERSION..).prop_map(|version| Hello::UnknownPeer { version })]
     }
 
     proptest! {

@@ -310,8 +310,8 @@ impl Server {
         match (channel.claim, channel.encryption) {
             (Some(identity), _) => handler.accept(Peer::Node(identity.node), request, reply),
             (None, _) if !handler.serves_strangers(kind) => reply.reject_unknown_peer(),
-            (None, Encryption::Tls(certificate)) => handler.accept_unknown_peer(certificate.as_ref(), request, reply),
-            (None, Encryption::Plain) => handler.accept_unknown_peer(None, request, reply),
+            (None, Encryption::Tls(certificate)) => handler.accept_stranger(certificate.as_ref(), request, reply),
+            (None, Encryption::Plain) => handler.accept_stranger(None, request, reply),
         }
         Ok(())
     }

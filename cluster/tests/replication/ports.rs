@@ -13,7 +13,7 @@ use std::sync::Mutex;
 use tokio::net::TcpSocket;
 
 /// Ephemeral ports start at 32768 on Linux and at 49152 on macOS.
-const PORTS: Range<u16> = 12_000..32_000;
+const PORTS: Range<u16> = 12_000..21_000;
 
 /// Large enough that a test run needs only a few locks, each of which is an open file.
 const BLOCK_PORTS: u16 = 200;

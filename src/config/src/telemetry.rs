@@ -24,6 +24,7 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
     ("hourmark::http", "hourmark_server::http"),
     ("hourmark::node", "hourmark_node"),
     ("hourmark::query", "hourmark_query"),
+    ("hourmark::query", "hourmark_server::query"),
     ("hourmark::rollup", "hourmark_store"),
     ("cluster::admission", "cluster::control::admission"),
     ("cluster::announce", "cluster::control::announce"),
@@ -64,14 +65,16 @@ pub fn start(filter: &str) -> Result<(), Error> {
 
 /// Translates a user's filter to the directives that are applied.
 fn directives(filter: &str) -> String {
-    let mut directives = filter.to_owned();
-    for (released, current) in MOVED_TARGETS {
-        directives = directives.replace(released, current);
+    let mut directives = vec![filter.to_owned()];
+    for directive in filter.split(',') {
+        for (released, current) in MOVED_TARGETS {
+            directives.extend(directive.strip_prefix(released).map(|rest| format!("{current}{rest}")));
+        }
     }
     if !filter.contains(cluster::HISTORY) {
-        directives += &format!(",{}=off", cluster::HISTORY);
+        directives.push(format!("{}=off", cluster::HISTORY));
     }
-    directives
+    directives.join(",")
 }
 
 #[cfg(test)]
@@ -87,8 +90,9 @@ mod tests {
 
     #[test]
     fn filters_may_name_the_targets_of_released_versions() {
-        let translated = directives("warn,hourmark::rollup=debug,cluster::steward=off,history=debug");
-        assert_eq!(translated, "warn,hourmark_store=debug,cluster::control::controller=off,history=debug");
+        let filter = "warn,hourmark::rollup=debug,hourmark::query=off,history=debug";
+        let added = "hourmark_store=debug,hourmark_query=off,hourmark_server::query=off";
+        assert_eq!(directives(filter), format!("{filter},{added}"));
     }
 
     #[test]
