@@ -3,6 +3,8 @@
 //! Each round takes the same 10,000 events (1,000 apps, Zipf, like one request) through one stage; everything else is done
 //! before. The cost of a round is the difference between two runs with different numbers of rounds, divided by that.
 
+#![allow(clippy::print_stderr, reason = "a measuring tool that a person or a script always reads")]
+
 use bytes::Bytes;
 use cluster::PartitionId;
 use hourmark::aggregate::{Watermark, WindowTable};

@@ -226,7 +226,7 @@ impl Drop for Node {
             let _ = child.wait();
         }
         if std::thread::panicking() {
-            eprintln!("--- {}\n{}", self.log.display(), std::fs::read_to_string(&self.log).unwrap_or_default());
+            println!("--- {}\n{}", self.log.display(), std::fs::read_to_string(&self.log).unwrap_or_default());
         }
     }
 }
