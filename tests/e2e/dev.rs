@@ -72,8 +72,10 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     assert!(status.code() == Some(1) && told().contains("no node is left"), "{}", told());
 }
 
-#[test]
-fn a_closed_terminal_leaves_no_temporary_data() {
+#[tokio::test]
+async fn a_closed_terminal_leaves_no_temporary_data() {
+    // Under `nohup`, a child would inherit an ignored SIGHUP. A signal that has a handler is reset to its default in a child.
+    let _handler = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let (data, out) = (directory.path().join("data"), directory.path().join("out"));
     std::fs::create_dir(&data).unwrap();
