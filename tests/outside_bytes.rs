@@ -11,7 +11,7 @@ use proptest::test_runner::TestRunner;
 use std::path::Path;
 
 /// Number of damaged copies for each target. `tests/fuzz/run` searches much further.
-const CASES: u32 = 5_000;
+const CASES: u32 = 20_000;
 
 #[derive(Clone, Debug)]
 enum Damage {

@@ -154,7 +154,7 @@ const REGEX_PIECES: &[&str] = &[
 ];
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
     fn a_mutated_query_is_refused_or_answered_with_json(
@@ -186,7 +186,7 @@ proptest! {
     fn a_scan_has_each_app_that_matches_once_and_none_outside_the_scope(
         pieces in prop::collection::vec(select(REGEX_PIECES), 0..7),
         scope in prop_oneof![Just(vec!["*".to_owned()]), prop::collection::vec("[ab]{1,2}\\*?|\\*", 1..3)],
-        apps in prop::collection::vec("[ab]{1,3}|[abAäÄkK\u{212a}.|{]{1,3}", 60),
+        apps in prop::collection::vec("[ab]{1,3}|[abAäÄkK\u{212a}.|{]{1,3}", 120),
     ) {
         let Ok(matcher) = Matcher::new_matcher(T_EQL_REGEX, APP.to_owned(), pieces.concat()) else { return Ok(()) };
         let selected = Apps(vec![matcher]);
