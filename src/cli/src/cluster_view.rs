@@ -2,7 +2,43 @@
 
 pub use hourmark_api::{ClusterResponse as ClusterView, NodeResponse as NodeView, PartitionResponse as PartitionView};
 use hourmark_client::{Client, Error};
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// How long to wait for node names. They only improve a message, so they must not hold up a command.
+const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The names of a cluster's nodes by number, for output that people read.
+#[derive(Debug, Default)]
+pub struct NodeNames(BTreeMap<u64, String>);
+
+impl NodeNames {
+    /// Collects the names from a view.
+    pub fn of(view: &ClusterView) -> NodeNames {
+        NodeNames(view.nodes.iter().map(|node| (node.id, node.name.clone())).collect())
+    }
+
+    /// Requests the names from the cluster. If the request fails, all nodes are shown by number.
+    pub async fn fetch(client: &Client) -> NodeNames {
+        fetch(client, NAMES_TIMEOUT).await.map(|view| NodeNames::of(&view)).unwrap_or_default()
+    }
+
+    /// Returns the name of a node. The number is added if several nodes have that name.
+    pub fn name(&self, id: u64) -> String {
+        match self.0.get(&id) {
+            Some(name) if self.0.values().filter(|other| *other == name).count() == 1 => name.clone(),
+            _ => self.name_and_number(id),
+        }
+    }
+
+    /// Returns text like `node-3 (node 2)`, or only `node 2` if the name is unknown.
+    pub fn name_and_number(&self, id: u64) -> String {
+        match self.0.get(&id) {
+            Some(name) => format!("{name} (node {id})"),
+            None => format!("node {id}"),
+        }
+    }
+}
 
 /// Asks any of the client's servers, for up to `timeout`.
 pub async fn fetch(client: &Client, timeout: Duration) -> Result<ClusterView, Error> {
@@ -21,7 +57,7 @@ pub fn missing(view: &ClusterView, nodes: usize) -> Option<String> {
     let (all, led) = (view.partitions.len(), led(view));
     let full = view.partitions.iter().filter(is_full).count();
     if all == 0 {
-        return Some("there are no partitions yet".into());
+        return Some("the partitions have not been created yet".into());
     }
     if led < all {
         return Some(format!("{led} of {all} partitions have a leader"));
@@ -34,7 +70,7 @@ pub fn uneven(view: &ClusterView) -> Option<String> {
     let leads = |node: &NodeView| view.partitions.iter().filter(|partition| partition.leader == Some(node.id)).count();
     let counts: Vec<usize> = view.nodes.iter().map(leads).collect();
     let (least, most) = (counts.iter().min()?, counts.iter().max()?);
-    (least + 2 <= *most).then(|| format!("one node leads {most} partitions, another {least}"))
+    (least + 2 <= *most).then(|| format!("one node leads {most} partitions and another leads {least}"))
 }
 
 /// HTTP addresses of all nodes that lead a partition.
@@ -61,6 +97,13 @@ mod tests {
         let view =
             serde_json::json!({"cluster_id": "c", "nodes": nodes, "partitions": [partition], "settings": settings});
         serde_json::from_value(view).unwrap()
+    }
+
+    #[test]
+    fn a_node_is_shown_with_its_number_if_its_name_is_shared_or_unknown() {
+        let names = NodeNames([(1, "a"), (2, "b"), (3, "b")].map(|(id, name)| (id, name.to_owned())).into());
+        assert_eq!([1, 2, 4].map(|id| names.name(id)), ["a", "b (node 2)", "node 4"]);
+        assert_eq!(names.name_and_number(1), "a (node 1)");
     }
 
     #[test]

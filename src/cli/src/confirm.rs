@@ -1,23 +1,25 @@
 //! What commands that erase have in common: they show what would go, ask, and give each request a key.
 
+use super::cluster_view::NodeNames;
 use super::connection::timeout;
 use super::failure::{Exit, Failure, Outcome};
 use super::process::tell;
 use cluster::environment::{Entropy as _, SystemEntropy};
 use hourmark_api::EraseResponse;
+use hourmark_client::Client;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 /// Flags of these commands.
 #[derive(Debug, clap::Args)]
 pub struct Confirmation {
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub yes: bool,
-    /// Only show what would go
+    /// Show what would be erased, without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Give up after this long without an answer
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = timeout)]
     pub timeout: Duration,
 }
@@ -31,29 +33,33 @@ impl Confirmation {
         if !io::stdin().is_terminal() {
             return Err(Failure::new(
                 Exit::Usage,
-                format!("this would erase {} for good; add --yes to do so", amount(found)),
+                format!("this would permanently erase {}; add --yes to confirm", amount(found)),
             ));
         }
-        let _ = write!(io::stderr(), "Erase {} for good? [y/N] ", amount(found));
+        let _ = write!(io::stderr(), "Permanently erase {}? [y/N] ", amount(found));
         let mut answer = String::new();
-        io::stdin().read_line(&mut answer).map_err(|error| Failure::io("reading the answer", &error))?;
+        io::stdin().read_line(&mut answer).map_err(|error| Failure::io("reading the confirmation", &error))?;
         match answer.trim().to_lowercase().as_str() {
             "y" | "yes" => Ok(()),
-            _ => Err(Failure::new(Exit::Failed, "nothing was changed")),
+            _ => Err(Failure::new(Exit::Failed, "canceled; nothing was changed")),
         }
     }
 }
 
 /// Says what went, or would.
-pub fn tell_outcome(answer: &EraseResponse) {
+pub async fn tell_outcome(client: &Client, answer: &EraseResponse) {
     tell(format_args!("{} {}", if answer.dry_run { "would erase" } else { "erased" }, amount(answer)));
-    tell_pending(answer);
+    tell_pending(client, answer).await;
 }
 
 /// Names the nodes that may still have what is erased.
-pub fn tell_pending(answer: &EraseResponse) {
-    for node in &answer.pending_nodes {
-        tell(format_args!("node {node} has not confirmed it yet, and erases its copy when it has caught up"));
+pub async fn tell_pending(client: &Client, answer: &EraseResponse) {
+    if answer.pending_nodes.is_empty() {
+        return;
+    }
+    let names = NodeNames::fetch(client).await;
+    for node in answer.pending_nodes.iter().map(|id| names.name(*id)) {
+        tell(format_args!("{node} has not confirmed the erasure yet; it will erase its copy when it catches up"));
     }
 }
 

@@ -1,5 +1,6 @@
 //! `hourmark audit`: shows who has changed the cluster or erased.
 
+use crate::cluster_view::NodeNames;
 use crate::connection::{Connection, timeout};
 use crate::failure::Outcome;
 use crate::output;
@@ -7,25 +8,30 @@ use crate::output::{Format, Output, Table, json};
 use hourmark_api::AuditResponse;
 use std::time::Duration;
 
-/// Show who has changed the cluster or erased, and when
+/// Show the audit log
 ///
-/// The cluster keeps the newest 4,096 records: erasures, changes of the retention, keys and join tokens, nodes that entered, were
-/// drained or removed. The oldest is printed first. A record without an outcome is still being carried out, or its node or client went
-/// away meanwhile.
+/// The audit log records who erased data, who changed the retention, API keys or join tokens, and which nodes joined,
+/// were drained or were removed. The cluster keeps the newest 4,096 records. They are printed oldest first.
+///
+/// If a record has no outcome, the operation is still in progress, or its node or client disconnected before the
+/// outcome was recorded.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Show the newest 100 records
   hourmark audit
+
+  # Save the whole audit log as CSV
   hourmark audit --limit 4096 -o csv > audit.csv")]
 pub struct Arguments {
-    /// How many of the newest records
+    /// Number of most recent records to show
     #[arg(long, value_name = "NUMBER", default_value_t = 100)]
     limit: usize,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Give up after this long
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -33,19 +39,22 @@ pub struct Arguments {
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
     let path = format!("/v1/audit?limit={}", arguments.limit);
-    let audit: AuditResponse = arguments.connection.client()?.ask(&path, arguments.timeout).await?;
+    let client = arguments.connection.client()?;
+    let audit: AuditResponse = client.ask(&path, arguments.timeout).await?;
+    let format = arguments.output.format();
+    let names = if format == Format::Table { Some(NodeNames::fetch(&client).await) } else { None };
     let mut table = Table::new(["time", "who", "from", "node", "what", "outcome"]);
     table.rows.extend(audit.records.iter().cloned().map(|record| {
         vec![
             record.time,
             record.who,
             record.from,
-            record.node.to_string(),
+            names.as_ref().map_or_else(|| record.node.to_string(), |names| names.name(record.node)),
             record.what,
             record.outcome.unwrap_or_default(),
         ]
     }));
-    output::print(&match arguments.output.format() {
+    output::print(&match format {
         Format::Table => table.to_text(),
         Format::Csv => table.to_csv(),
         Format::Json => json(&audit),

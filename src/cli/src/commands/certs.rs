@@ -19,29 +19,41 @@ const BACKDATED: Duration = Duration::from_hours(24);
 /// How long a new CA is valid, and so the longest that a certificate can be.
 const AUTHORITY_VALID: Duration = Duration::from_hours(20 * 365 * 24);
 
-/// Make a CA and certificates for nodes and clients
+/// Create TLS certificates for nodes and clients
 ///
-/// Writes NAME.pem and NAME.key for each, and at the first use of a directory ca.pem and ca.key. To renew a certificate, give its name and
-/// hosts again; copy it over the old files of its node, which takes it without a restart. Every node and client needs ca.pem. Only this
-/// command needs ca.key: keep it away from the nodes.
+/// Writes NAME.pem and NAME.key for each node or client. The first run in a directory also creates a certificate
+/// authority (CA) in ca.pem and ca.key. Every node and client needs ca.pem. Only this command needs ca.key, so do not
+/// copy that file to the nodes.
+///
+/// To renew a certificate, run the command again with the same name and hosts, and copy the new files over the node's
+/// old files. The node loads them without a restart.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Create a CA and certificates for three nodes
   hourmark certs node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3
-  hourmark certs node-4=10.0.0.4,hourmark.example.com         one more, by the same CA
-  hourmark certs --client laptop                              for nodes with --tls-client-ca
-  hourmark start … --tls-cert certs/node-1.pem --tls-key certs/node-1.key --cluster-ca certs/ca.pem")]
+
+  # Add a certificate for a fourth node, signed by the same CA
+  hourmark certs node-4=10.0.0.4,hourmark.example.com
+
+  # Create a client certificate, for nodes that run with --tls-client-ca
+  hourmark certs --client laptop
+
+  # Start a node with its certificate
+  hourmark start --tls-cert certs/node-1.pem --tls-key certs/node-1.key \\
+      --cluster-ca certs/ca.pem")]
 pub struct Arguments {
-    /// A node's name, and the host names and IP addresses that clients reach it by, besides that name and loopback
+    /// Node name, followed by the host names and IP addresses that clients use to reach the node. The node name and the
+    /// loopback addresses are always included
     #[arg(value_name = "NAME[=HOST,…]", required_unless_present = "client", value_parser = node)]
     nodes: Vec<Node>,
-    /// Also make a certificate for this client; repeat it for several
+    /// Create a client certificate with this name. Can be repeated
     #[arg(long, value_name = "NAME", value_parser = name)]
     client: Vec<String>,
-    /// Where the files go
+    /// Directory for the certificates and private keys
     #[arg(long, value_name = "DIR", default_value = "certs", value_hint = clap::ValueHint::DirPath)]
     dir: PathBuf,
-    /// How long the certificates are valid. Apple's systems accept no more than 825 days
+    /// Validity period of the certificates. Apple systems accept at most 825 days
     #[arg(long, value_name = "DURATION", default_value = "730d", value_parser = validity)]
     expires: Duration,
 }
@@ -65,9 +77,9 @@ fn is_dns_name(text: &str) -> bool {
 
 fn name(text: &str) -> Result<String, String> {
     match text.to_ascii_lowercase() {
-        name if name == "ca" || name == "localhost" => Err("that name is taken".to_owned()),
+        name if name == "ca" || name == "localhost" => Err("this name is reserved; choose another name".to_owned()),
         name if is_dns_name(&name) => Ok(name),
-        _ => Err("a name is written like a host's, such as node-1; addresses follow it: node-1=10.0.0.1".to_owned()),
+        _ => Err("expected a DNS name such as node-1; put addresses after the name, as in node-1=10.0.0.1".to_owned()),
     }
 }
 
@@ -77,7 +89,7 @@ fn node(text: &str) -> Result<Node, String> {
     let mut hosts: Vec<String> = Vec::new();
     for host in given.chain(["localhost", "127.0.0.1", "::1"]) {
         if host.parse::<IpAddr>().is_err() && !is_dns_name(host.strip_prefix("*.").unwrap_or(host)) {
-            return Err(format!("{host:?} is neither a host name nor an IP address; it takes no port"));
+            return Err(format!("{host:?} is not a valid host name or IP address; do not include a port"));
         }
         if !hosts.iter().any(|known| known == host) {
             hosts.push(host.to_owned());
@@ -87,7 +99,7 @@ fn node(text: &str) -> Result<Node, String> {
 }
 
 fn validity(text: &str) -> Result<Duration, &'static str> {
-    parse_duration(text).filter(|valid| *valid <= AUTHORITY_VALID).ok_or("write it like 90d, up to 7300d")
+    parse_duration(text).filter(|valid| *valid <= AUTHORITY_VALID).ok_or("expected a duration such as 90d, up to 7300d")
 }
 
 /// Makes the files.
@@ -96,28 +108,31 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let mut names: Vec<&String> = arguments.nodes.iter().map(|node| &node.name).chain(&arguments.client).collect();
     names.sort();
     if let Some([name, _]) = names.array_windows().find(|[one, other]| one == other) {
-        return Err(Failure::new(Exit::Usage, format!("{name} is named twice; its hosts go together, with commas")));
+        let message = format!("{name} is listed more than once; list it once, and separate its hosts with commas");
+        return Err(Failure::new(Exit::Usage, message));
     }
     let is_there = |name: &str| directory.join(format!("{name}.pem")).exists();
     if let Some(Node { name, .. }) = arguments.nodes.iter().find(|node| !node.names_hosts && is_there(&node.name)) {
-        let why = "has a certificate already, and clients may need its hosts: name them again";
-        return Err(Failure::new(
-            Exit::Usage,
-            format!("{name} {why}, like {name}=10.0.0.1, or write {name}= for none"),
-        ));
+        let message = format!(
+            "{name} already has a certificate, and renewing it without hosts could lock out clients; list the hosts \
+             again, as in {name}=10.0.0.1, or pass {name}= for no hosts"
+        );
+        return Err(Failure::new(Exit::Usage, message));
     }
-    fs::create_dir_all(directory).map_err(|error| Failure::io(directory.display(), &error))?;
+    fs::create_dir_all(directory).map_err(|error| Failure::io(format!("creating {}", directory.display()), &error))?;
     let authority = authority(directory, now - BACKDATED..now + AUTHORITY_VALID)?;
     let valid = now - BACKDATED..now + arguments.expires;
     for Node { name, hosts, .. } in &arguments.nodes {
         save(directory, name, &authority.for_node(name, hosts, valid.clone()).map_err(unmade)?)?;
         let file = |name: &str| quoted(&directory.join(name).to_string_lossy());
         let (cert, key, ca) = (file(&format!("{name}.pem")), file(&format!("{name}.key")), file("ca.pem"));
-        tell(format_args!("for {name}: --tls-cert {cert} --tls-key {key} --cluster-ca {ca}"));
+        tell(format_args!("created a certificate for {name}; start the node with:"));
+        tell(format_args!("  --tls-cert {cert} --tls-key {key} --cluster-ca {ca}"));
     }
     for name in &arguments.client {
         save(directory, name, &authority.for_client(name, valid.clone()).map_err(unmade)?)?;
-        tell(format_args!("for {name}: --cert {}", quoted(&directory.join(format!("{name}.pem")).to_string_lossy())));
+        let cert = quoted(&directory.join(format!("{name}.pem")).to_string_lossy());
+        tell(format_args!("created a client certificate for {name}; use it with --cert {cert}"));
     }
     Ok(())
 }
@@ -128,12 +143,13 @@ fn authority(directory: &Path, valid: Range<Duration>) -> Result<Authority, Fail
     if !certificate.exists() && !key.exists() {
         let (authority, own) = Authority::create(Algorithm::EcdsaP256, valid).map_err(unmade)?;
         save(directory, "ca", &own)?;
-        tell(format_args!("made a CA: clients need {}; keep {} safe", certificate.display(), key.display()));
+        tell("created a certificate authority (CA)");
+        tell(format_args!("  copy {} to all nodes and clients; keep {} secret", certificate.display(), key.display()));
         return Ok(authority);
     }
     let read = |file: &Path| {
-        let unread =
-            |error| format!("{}: {error}; the CA's two files are needed, or a --dir without both", file.display());
+        let advice = "the CA needs both ca.pem and ca.key; to create a new CA, choose another --dir";
+        let unread = |error| format!("cannot read {}: {error}; {advice}", file.display());
         fs::read_to_string(file).map_err(|error| Failure::new(Exit::Usage, unread(error)))
     };
     let (trusted, secret) = (read(&certificate)?, read(&key)?);
@@ -144,14 +160,14 @@ fn authority(directory: &Path, valid: Range<Duration>) -> Result<Authority, Fail
             Tls::new(Purpose::Nodes, &pem, &WallClock::new(SystemClock)).is_ok()
         })
     });
-    let why = "are not the two files of a CA that this command has made; choose another --dir";
+    let why = "are not a matching CA certificate and key from `hourmark certs`; restore them, or choose another --dir";
     fitting.ok_or_else(|| Failure::new(Exit::Usage, format!("{} and {} {why}", certificate.display(), key.display())))
 }
 
 fn save(directory: &Path, name: &str, issued: &Issued) -> Outcome {
     for (extension, text, mode) in [("key", issued.key.reveal(), 0o600), ("pem", &issued.certificate, 0o644)] {
         let file = directory.join(format!("{name}.{extension}"));
-        replace(&file, text, mode).map_err(|error| Failure::io(file.display(), &error))?;
+        replace(&file, text, mode).map_err(|error| Failure::io(format!("writing {}", file.display()), &error))?;
     }
     Ok(())
 }
@@ -168,5 +184,5 @@ fn replace(file: &Path, text: &str, mode: u32) -> io::Result<()> {
 }
 
 fn unmade(error: tls::Error) -> Failure {
-    Failure::new(Exit::Failed, format!("making a certificate: {error}"))
+    Failure::new(Exit::Failed, format!("cannot create a certificate: {error}"))
 }

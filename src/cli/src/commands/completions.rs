@@ -3,15 +3,21 @@
 use crate::failure::Outcome;
 use crate::output;
 
-/// Print a completion script for a shell
+/// Print a shell completion script
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark completions bash > ~/.local/share/bash-completion/completions/hourmark
+  # Install completions for Bash
+  hourmark completions bash \\
+      > ~/.local/share/bash-completion/completions/hourmark
+
+  # Install completions for Zsh
   hourmark completions zsh > \"${fpath[1]}/_hourmark\"
+
+  # Install completions for fish
   hourmark completions fish > ~/.config/fish/completions/hourmark.fish")]
 pub struct Arguments {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: clap_complete::Shell,
 }

@@ -10,28 +10,36 @@ use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
 use std::time::Duration;
 
-/// Make a token that lets a new node into a cluster whose nodes have certificates
+/// Create a token for adding a node to a TLS cluster
 ///
-/// The token is printed once, alone on stdout. The new node needs it besides its certificate, at its first start only.
+/// If a cluster uses TLS between nodes, a new node needs a join token in addition to its certificate. The node needs
+/// the token only for its first start. Pass it to `hourmark start` with HOURMARK_JOIN_TOKEN or --join-token.
+///
+/// The token is printed to stdout and cannot be shown again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark join-token                             then: hourmark start … --join-token TOKEN
+  # Create a token for one node, valid for one hour
+  hourmark join-token
+
+  # Create a token for three nodes, valid for one day
   hourmark join-token --uses 3 --expires 1d
-  hourmark join-token --revoke                    none lets a node in any more")]
+
+  # Revoke all join tokens
+  hourmark join-token --revoke")]
 pub struct Arguments {
-    /// After how long it ends
+    /// Time until the token expires
     #[arg(long, value_name = "DURATION", default_value = "1h")]
     expires: String,
-    /// How many nodes it lets in
+    /// Number of nodes that can join with the token
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     uses: u32,
-    /// Revoke all join tokens instead
+    /// Revoke all join tokens instead of creating one
     #[arg(long, conflicts_with_all = ["expires", "uses"])]
     revoke: bool,
     #[command(flatten)]
     connection: Connection,
-    /// Give up after this long
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -41,7 +49,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let (client, path) = (arguments.connection.client()?, "/v1/join-tokens");
     if arguments.revoke {
         let TokensRevoked { revoked } = client.change(Method::Delete, path, arguments.timeout).await?;
-        tell(format_args!("join tokens revoked: {revoked}"));
+        tell(format_args!("revoked {revoked} join token{}", if revoked == 1 { "" } else { "s" }));
         return Ok(());
     }
     // A token whose answer is lost does no harm: nobody knows it.
@@ -49,7 +57,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let JoinTokenResponse { token, id, expires } =
         client.change_once(Method::Post, path, &request, &new_key(), arguments.timeout).await?;
     tell(format_args!(
-        "join token {id} is valid until {expires}; give it to the new node in HOURMARK_JOIN_TOKEN or --join-token"
+        "created join token {id}, valid until {expires}\n\
+         Pass it to the new node with HOURMARK_JOIN_TOKEN or --join-token."
     ));
     output::print(&format!("{token}\n"))
 }

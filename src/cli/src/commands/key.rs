@@ -1,5 +1,6 @@
 //! `hourmark key`: creates, lists and removes keys.
 
+use crate::cluster_view::NodeNames;
 use crate::confirm::new_key;
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
@@ -14,17 +15,26 @@ use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_model::domain::{format_bytes, parse_bytes};
 use std::time::Duration;
 
-/// Create, list and remove the keys that clients show
+/// Create, list and remove API keys
 ///
-/// A cluster is open to everybody until it has an admin key. Keys that can write or read may be made before, so that clients have them
-/// when it closes.
+/// Creating the first admin key enables authentication. Until then, anyone who can reach the cluster has full access.
+/// To secure a running cluster without downtime, give the clients their read and write keys first.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark key create ops --can admin             then: export HOURMARK_KEY=SECRET
+  # Create an admin key, then set HOURMARK_KEY to the printed secret
+  hourmark key create ops --can admin
+
+  # Create a key that can send events for some apps, valid for 90 days
   hourmark key create shop --can write --apps 'checkout*' --expires 90d
+
+  # Create a read-only key
   hourmark key create grafana --can read
+
+  # List all keys
   hourmark key list
+
+  # Revoke a key
   hourmark key remove shop")]
 pub struct Arguments {
     #[command(subcommand)]
@@ -43,42 +53,46 @@ enum Action {
 struct ConnectionFlags {
     #[command(flatten)]
     connection: Connection,
-    /// Give up after this long
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
     timeout: Duration,
 }
 
-/// Create a key, and print its secret
+/// Create an API key and print its secret
 ///
-/// The secret is printed once, alone on stdout. The cluster gets only its hash. Quotas hold for each node; over them a request is refused
-/// with 429 and Retry-After.
+/// The secret is printed to stdout and cannot be shown again, because the cluster stores only its hash.
+///
+/// Each node enforces quotas separately. A request that exceeds a quota is rejected with status 429 and a Retry-After
+/// header.
 #[derive(Debug, clap::Args)]
 struct Create {
-    /// What lists, refusals and the audit call it
+    /// Name of the key, as shown in key lists, errors and the audit log
     name: String,
-    /// write: send events; read: ask; admin: both, erase, and change the cluster and its keys. Several with commas
-    #[arg(long, value_name = "RIGHTS", required = true, value_delimiter = ',', value_parser = right)]
+    /// Comma-separated permissions: write (send events), read (run queries) or admin (write, read, erase data, and
+    /// manage the cluster and its keys)
+    #[arg(long, value_name = "PERMISSIONS", required = true, value_delimiter = ',', value_parser = right)]
     can: Vec<Right>,
-    /// Only for these apps: names, or prefixes like 'checkout*'. Repeat it or use commas for several [default: all]
+    /// Restrict the key to these app names or prefixes, such as 'checkout*'. Separate them with commas or repeat the
+    /// flag [default: all apps]
     #[arg(long, value_name = "APPS", value_delimiter = ',')]
     apps: Option<Vec<String>>,
-    /// End it after this long, like 12h or 90d [default: never]
+    /// Time until the key expires, such as 12h or 90d [default: never]
     #[arg(long, value_name = "DURATION")]
     expires: Option<String>,
-    /// Events that it may send
+    /// Maximum number of events per second
     #[arg(long, value_name = "NUMBER", help_heading = "Quotas")]
     events_per_second: Option<u64>,
-    /// Apps that it may send the first events of
+    /// Maximum number of new apps per hour
     #[arg(long, value_name = "NUMBER", help_heading = "Quotas")]
     new_apps_per_hour: Option<u64>,
-    /// Bodies of its requests in progress, like 32MiB
+    /// Maximum total size of request bodies in flight, such as 32MiB
     #[arg(long, value_name = "SIZE", help_heading = "Quotas", value_parser = size)]
     bytes_in_flight: Option<u64>,
     #[command(flatten)]
     asking: ConnectionFlags,
 }
 
-/// List the keys, without their secrets
+/// List API keys, without their secrets
 #[derive(Debug, clap::Args)]
 struct List {
     #[command(flatten)]
@@ -87,12 +101,12 @@ struct List {
     output: Output,
 }
 
-/// Remove a key
+/// Remove an API key
 #[derive(Debug, clap::Args)]
 struct Remove {
-    /// Its name
+    /// Name of the key
     name: String,
-    /// Also if it is the last admin key, which opens the cluster to everybody
+    /// Allow removing the last admin key. This disables authentication and gives everyone full access
     #[arg(long)]
     open: bool,
     #[command(flatten)]
@@ -101,11 +115,11 @@ struct Remove {
 
 fn right(text: &str) -> Result<Right, &'static str> {
     let all = [Right::Write, Right::Read, Right::Admin];
-    all.into_iter().find(|right| right.to_string() == text.trim()).ok_or("takes write, read and admin")
+    all.into_iter().find(|right| right.to_string() == text.trim()).ok_or("expected write, read or admin")
 }
 
 fn size(text: &str) -> Result<u64, &'static str> {
-    parse_bytes(text).map(|bytes| bytes as u64).ok_or("write it like 512KiB or 32MiB")
+    parse_bytes(text).map(|bytes| bytes as u64).ok_or("expected a size such as 512KiB or 32MiB")
 }
 
 /// Does what the subcommand says.
@@ -121,16 +135,23 @@ impl Create {
     /// The secret is drawn here, so that a lost answer does not close the cluster with a key that nobody has.
     async fn run(&self) -> Outcome {
         let (secret, name) = (Secret::draw(KEY_PREFIX, &SystemEntropy), checked(&self.name)?);
-        let created = self.send(&secret, self.asking.connection.credentials()?).await;
+        let mut credentials = self.asking.connection.credentials()?;
+        let created = self.send(&secret, credentials.clone()).await;
         let print = || output::print(&format!("{}\n", secret.reveal()));
         if let Err(Error::Unavailable { was_reached: true, .. }) = created {
-            tell(format_args!("it is not known whether the key {name} was created; if it was, this is its secret"));
+            tell(format_args!("API key {name} may or may not have been created; if it was, this is its secret"));
             print()?;
         }
         let change = created?;
-        tell(format_args!("created the key {name}; its secret is shown only now"));
+        tell(format_args!("created API key {name}; save its secret now, because it cannot be shown again"));
         tell_state(&change);
-        print()
+        print()?;
+        // The first admin key is created without a key, but every later request needs one.
+        if credentials.key.is_none() && self.can.contains(&Right::Admin) {
+            credentials.key = Some(secret.clone());
+        }
+        tell_pending(&Client::with(self.asking.connection.servers(), &credentials)?, &change).await;
+        Ok(())
     }
 
     async fn send(&self, secret: &Secret, mut credentials: Credentials) -> Result<KeyChange, Error> {
@@ -192,25 +213,32 @@ impl Remove {
     async fn run(&self) -> Outcome {
         let (client, name) = (self.asking.connection.client()?, checked(&self.name)?);
         let path = format!("/v1/keys/{name}?open={}", self.open);
-        let change = client.change(Method::Delete, &path, self.asking.timeout).await?;
-        tell(format_args!("removed the key {name}"));
+        let change: KeyChange = client.change(Method::Delete, &path, self.asking.timeout).await?;
+        tell(format_args!("removed API key {name}"));
         tell_state(&change);
+        tell_pending(&client, &change).await;
         Ok(())
     }
 }
 
 fn checked(name: &str) -> Result<&str, Failure> {
-    check_name(name).map(|()| name).map_err(|why| Failure::new(Exit::Usage, format!("NAME: {why}")))
+    check_name(name).map(|()| name).map_err(|why| Failure::new(Exit::Usage, format!("invalid key name: {why}")))
 }
 
 fn tell_state(change: &KeyChange) {
     tell(match change.closed {
-        true => "the cluster is closed: every request needs a key",
-        false => "the cluster has no admin key, so it is open to requests without a key",
+        true => "authentication is enabled: every request needs an API key",
+        false => "authentication is disabled until you create an admin key: requests without a key have full access",
     });
-    for node in &change.pending_nodes {
-        tell(format_args!(
-            "node {node} has not confirmed it yet, and goes by the keys of before until it has caught up"
-        ));
+}
+
+/// Names the nodes that have not confirmed the change.
+async fn tell_pending(client: &Client, change: &KeyChange) {
+    if change.pending_nodes.is_empty() {
+        return;
+    }
+    let names = NodeNames::fetch(client).await;
+    for node in change.pending_nodes.iter().map(|id| names.name(*id)) {
+        tell(format_args!("{node} has not confirmed the change yet; it uses the previous keys until it catches up"));
     }
 }

@@ -3,13 +3,15 @@
 use crate::failure::{Failure, Outcome};
 use std::path::PathBuf;
 
-/// Write manual pages, one for each command
+/// Generate man pages for all commands
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Example:
-  hourmark man ~/.local/share/man/man1 && man hourmark-start")]
+Examples:
+  # Install the man pages for the current user, then read one
+  hourmark man ~/.local/share/man/man1
+  man hourmark-start")]
 pub struct Arguments {
-    /// Where to write them; made if it is missing
+    /// Output directory, created if it does not exist
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
 }
@@ -19,5 +21,5 @@ pub fn run(arguments: &Arguments, command: clap::Command) -> Outcome {
     let directory = &arguments.directory;
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(command, directory))
-        .map_err(|error| Failure::io(format!("writing manual pages to {}", directory.display()), &error))
+        .map_err(|error| Failure::io(format!("writing man pages to {}", directory.display()), &error))
 }

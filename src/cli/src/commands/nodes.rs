@@ -1,10 +1,10 @@
 //! `hourmark drain` and `hourmark remove`: taking nodes out of a cluster.
 
 use crate::cluster_view;
-use crate::cluster_view::{ClusterView, NodeView};
+use crate::cluster_view::{ClusterView, NodeNames, NodeView};
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
-use crate::process::tell;
+use crate::process::{quoted, tell};
 use hourmark_api::NodeChange;
 use hourmark_client::{Client, Method};
 use std::time::Duration;
@@ -16,41 +16,52 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for the answer to one request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Move all replicas of a node to other nodes
+/// Move all replicas off a node
 ///
-/// Leaderships move first, then the replicas one by one, each when its replacement has caught up. The node keeps serving
-/// meanwhile. Returns when the node has no replicas any more. If fewer nodes are left than the replication factor,
-/// partitions have fewer replicas from then on.
+/// Transfers the node's leaderships first, then moves its replicas one at a time. Each replica is removed only after
+/// its replacement has caught up. The node keeps serving requests, and the command returns when the node has no
+/// replicas left.
+///
+/// If fewer nodes remain than the replication factor, partitions run with fewer replicas afterwards.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark drain node-3                           then: hourmark remove node-3
-  hourmark drain 3 --undo                         end the draining")]
+  # Drain a node, then remove it from the cluster
+  hourmark drain node-3
+  hourmark remove node-3
+
+  # Cancel draining
+  hourmark drain node-3 --undo")]
 pub struct DrainArguments {
-    /// The node's number or name, as `hourmark status` shows it
+    /// Name or number of the node, as shown by `hourmark status`
     node: String,
-    /// End the draining: the node gets replicas again
+    /// Cancel draining, so that the node can receive replicas again
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
     connection: Connection,
-    /// Stop waiting after this long; the draining continues
+    /// Maximum time to wait. Draining continues in the background after a timeout
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = timeout)]
     timeout: Duration,
 }
 
-/// Remove a node from the cluster for good
+/// Permanently remove a node from the cluster
 ///
-/// The node stops, and its data directory can never join the cluster again. A node that still has replicas is refused: drain
-/// it first. A node that is lost with its disk is removed by --force; its replicas are then created again from the other
-/// ones.
+/// The node stops, and its data directory can never join the cluster again. If the node still has replicas, run
+/// `hourmark drain` first.
+///
+/// If the node or its disk is permanently lost, use --force. The cluster then rebuilds the node's replicas from the
+/// remaining ones. --force does not check that the node is down, so check `hourmark status` first.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark remove node-3                          a node that was drained
-  hourmark remove 3 --force                       a node that is lost")]
+  # Remove a node that has been drained
+  hourmark remove node-3
+
+  # Remove a node that is permanently lost
+  hourmark remove node-3 --force")]
 pub struct RemoveArguments {
-    /// The node's number or name, as `hourmark status` shows it
+    /// Name or number of the node, as shown by `hourmark status`
     node: String,
     /// Remove the node even if it still has replicas
     #[arg(long)]
@@ -67,10 +78,10 @@ pub async fn drain(arguments: &DrainArguments) -> Outcome {
     let method = if arguments.undo { Method::Delete } else { Method::Put };
     let _: NodeChange = client.change(method, &format!("/v1/nodes/{}/drain", node.id), ANSWER_TIMEOUT).await?;
     if arguments.undo {
-        tell(format_args!("node {} ({}) is no longer drained", node.id, node.name));
+        tell(format_args!("canceled draining; {} can receive replicas again", NodeNames::of(&view).name(node.id)));
         return Ok(());
     }
-    wait_until_empty(&client, node, arguments.timeout).await
+    wait_until_empty(&client, &view, node, arguments).await
 }
 
 /// Removes a node.
@@ -80,31 +91,43 @@ pub async fn remove(arguments: &RemoveArguments) -> Outcome {
     let node = find(&view, &arguments.node)?;
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
     let _: NodeChange = client.change(Method::Delete, &path, ANSWER_TIMEOUT).await?;
-    tell(format_args!("node {} ({}) has left the cluster", node.id, node.name));
+    tell(format_args!("removed {} from the cluster", NodeNames::of(&view).name_and_number(node.id)));
     Ok(())
 }
 
-async fn wait_until_empty(client: &Client, node: &NodeView, timeout: Duration) -> Outcome {
-    let give_up = Instant::now() + timeout;
+async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, arguments: &DrainArguments) -> Outcome {
+    let give_up = Instant::now() + arguments.timeout;
+    let name = NodeNames::of(view).name(node.id);
     let mut printed = None;
     loop {
         let view = cluster_view::fetch(client, ANSWER_TIMEOUT).await?;
         let held = held(&view, node.id);
         if held == 0 {
-            tell(format_args!("node {} ({}) holds nothing any more: hourmark remove {}", node.id, node.name, node.id));
+            let (node, flags) = (argument_for(&view, node), arguments.connection.flags());
+            tell(format_args!("{name} is drained. To remove it from the cluster, run:"));
+            tell(format_args!("  hourmark remove {node}{flags}"));
             return Ok(());
         }
         if printed != Some(held) {
-            tell(format_args!("node {} ({}) holds {held} of {} partitions", node.id, node.name, view.partitions.len()));
+            tell(format_args!("draining {name}: {held} of {} partitions left to move", view.partitions.len()));
             printed = Some(held);
         }
         if Instant::now() >= give_up {
-            let message =
-                format!("node {} still holds {held} partitions; it goes on draining, see hourmark status", node.id);
+            let message = format!(
+                "timed out with {held} of {} partitions still on {name}; draining continues in the background, and \
+                 `hourmark status` shows the progress",
+                view.partitions.len()
+            );
             return Err(Failure::new(Exit::Failed, message));
         }
         sleep(LOOK_INTERVAL).await;
     }
+}
+
+/// The command-line argument that selects a node: its name, or its number if the name is ambiguous.
+fn argument_for(view: &ClusterView, node: &NodeView) -> String {
+    let is_unambiguous = find(view, &node.name).is_ok_and(|found| found.id == node.id);
+    if is_unambiguous { quoted(&node.name) } else { node.id.to_string() }
 }
 
 /// The number of partitions of which the node has a replica. Those without a leader count, too, because their members are
@@ -123,11 +146,13 @@ fn find<'a>(view: &'a ClusterView, text: &str) -> Result<&'a NodeView, Failure> 
     match (by_id, by_name.next(), by_name.next()) {
         (Some(node), _, _) | (None, Some(node), None) => Ok(node),
         (None, Some(_), Some(_)) => {
-            Err(Failure::new(Exit::Usage, format!("several nodes are called {text:?}: say the number")))
+            let message = format!("several nodes are named {text:?}; use the node number from `hourmark status`");
+            Err(Failure::new(Exit::Usage, message))
         }
         (None, None, _) => {
-            let known: Vec<_> = view.nodes.iter().map(|node| format!("{} ({})", node.id, node.name)).collect();
-            Err(Failure::new(Exit::NotFound, format!("there is no node {text:?}; there are {}", known.join(", "))))
+            let names = NodeNames::of(view);
+            let known: Vec<_> = view.nodes.iter().map(|node| names.name_and_number(node.id)).collect();
+            Err(Failure::new(Exit::NotFound, format!("node {text:?} not found; the cluster has {}", known.join(", "))))
         }
     }
 }
@@ -154,6 +179,13 @@ mod tests {
         assert_eq!(find(&view, "1").unwrap().id, 1);
         assert_eq!(find(&view, "b").unwrap_err().exit, Exit::Usage);
         assert_eq!(find(&view, "z").unwrap_err().exit, Exit::NotFound);
+    }
+
+    #[test]
+    fn a_suggested_command_uses_the_number_if_the_name_is_ambiguous() {
+        let view = view();
+        let arguments: Vec<_> = view.nodes.iter().map(|node| argument_for(&view, node)).collect();
+        assert_eq!(arguments, ["a", "2", "3", "4"]);
     }
 
     #[test]

@@ -10,29 +10,39 @@ use hourmark_api::{Settings, SettingsChange};
 use hourmark_client::Method;
 use hourmark_model::domain::Window;
 
-/// Show or change how long hours are kept, and whether they have quarters
+/// Show or change retention and time resolution
 ///
-/// An hour is erased when it ended longer ago than the retention of its app, and events for it are refused from then on. Of several
-/// prefixes that fit an app, the longest decides. A change that erases anything shows it first, and asks.
+/// Data is kept forever by default. With a retention period, an hour is erased when its end is older than that period,
+/// and new events for the hour are rejected. If several prefixes match an app, the longest one wins.
+///
+/// If a change would erase data, the command shows how much and prompts for confirmation.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("change"), after_help = "\
 Examples:
+  # Show the current settings
   hourmark settings
-  hourmark settings --retention 400d                     all apps
-  hourmark settings --retention 7d --prefix staging-     except these
+
+  # Keep all apps for 400 days, but staging apps for only 7 days
+  hourmark settings --retention 400d
+  hourmark settings --retention 7d --prefix staging-
+
+  # Remove the rule for staging apps
   hourmark settings --unset --prefix staging-
-  hourmark settings --window 15m                         quarters of an hour from now on")]
+
+  # Store new data at 15-minute resolution
+  hourmark settings --window 15m")]
 pub struct Arguments {
-    /// Keep hours for so long: hours or days like 36h or 90d, or forever
+    /// Retention period in hours or days, such as 36h or 90d, or forever
     #[arg(long, value_name = "DURATION", group = "change")]
     retention: Option<String>,
-    /// Remove the retention of --prefix
+    /// Remove the retention rule for --prefix
     #[arg(long, group = "change", requires = "prefix")]
     unset: bool,
-    /// Only for apps whose names begin so
+    /// Apply the change only to apps with this name prefix
     #[arg(long, requires = "change")]
     prefix: Option<String>,
-    /// 15m: hours whose events all come from now on have quarters too, which take more room; 1h: they have none
+    /// Time resolution for new data. 15m stores 15-minute windows in addition to hours, and uses more disk space. Hours
+    /// that already have events do not gain 15-minute windows
     #[arg(long, value_parser = ["1h", "15m"], conflicts_with = "change")]
     window: Option<String>,
     #[command(flatten)]
@@ -55,7 +65,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         (Some(retention), None) => settings.retention = retention,
         (Some(retention), Some(prefix)) => drop(settings.retention_by_prefix.insert(prefix, retention)),
         (None, Some(prefix)) => {
-            let unknown = || Failure::new(Exit::NotFound, format!("the prefix {prefix:?} has no retention of its own"));
+            let message = format!("no retention rule for prefix {prefix:?}; run `hourmark settings` to list the rules");
+            let unknown = || Failure::new(Exit::NotFound, message);
             settings.retention_by_prefix.remove(&prefix).ok_or_else(unknown)?;
         }
     }
@@ -73,7 +84,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     }
     let change = put(confirmation.dry_run).await?;
     if change.expired.events > 0 || confirmation.dry_run {
-        tell_outcome(&change.expired);
+        tell_outcome(&client, &change.expired).await;
     }
     show(&change.settings, arguments.output.format())
 }

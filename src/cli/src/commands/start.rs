@@ -13,28 +13,35 @@ use tokio::io::AsyncReadExt as _;
 
 /// Run a node
 ///
-/// With a new directory, the node creates a cluster of its own. With --join, it joins the cluster of that member, which then
-/// keeps up to three copies of everything. If several new nodes get the same --join with the addresses of all of them, they
-/// create one cluster together. A node that has run before continues where it was. Once the node serves, it prints one line
-/// `ready node=… http=… cluster=…` on stderr. SIGTERM or Ctrl-C hands leadership over, flushes and exits 0; a second signal
-/// exits at once. Exit code 5: the node was removed from its cluster, and will exit again if it is started.
+/// With an empty data directory, the node creates a new cluster. With --join, it joins an existing cluster, which by
+/// default keeps up to three replicas of each partition. If several new nodes have the same --join list with all of
+/// their addresses, they create one cluster together. A node that has run before resumes from its data directory.
+///
+/// When the node is ready for requests, it prints `ready node=… http=… cluster=…` to stderr.
+///
+/// On SIGTERM or Ctrl-C, the node transfers its leaderships, flushes its data and exits with code 0. A second signal
+/// stops it immediately. Exit code 5 means that the node was removed from its cluster and cannot be restarted.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Start the first node of a new cluster
   hourmark start --data-dir n1
+
+  # Add two more nodes on the same machine
   hourmark start --data-dir n2 --join 127.0.0.1:3601 \\
       --http-addr 127.0.0.1:3610 --cluster-addr 127.0.0.1:3611
   hourmark start --data-dir n3 --join 127.0.0.1:3601 \\
       --http-addr 127.0.0.1:3620 --cluster-addr 127.0.0.1:3621
 
-Each setting: the flag, else HOURMARK_* in the environment, else the file of --config, else the
-default. -h lists the usual settings, --help all of them.")]
+Flags override HOURMARK_* environment variables, which override the --config
+file. Use -h to list the common settings, and --help to list all settings.")]
 pub struct Arguments {
-    /// A TOML file of settings, one key per flag: data_dir = "n1"
+    /// TOML configuration file. Its keys are the flag names with underscores, such as data_dir = "n1"
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CONFIG"), hide_env_values = true)]
     config: Option<PathBuf>,
-    /// Trust a data directory that was copied or restored from a backup. Needed only if not all other nodes can say that this
-    /// node has not run since, or if all nodes were restored from backups of different moments: then give it to each
+    /// Start from a data directory that was copied or restored from a backup. Required if another node is unable to
+    /// confirm that the copy is current. If you restore all nodes from backups taken at different times, pass this flag
+    /// to every node
     #[arg(long)]
     restored: bool,
     /// Stop when stdin ends, so that a node does not outlive the process that started it
@@ -80,11 +87,12 @@ fn flag(setting: &'static Setting) -> Arg {
     };
     let what = setting.what.replace('`', "");
     let help = format!("{} [default: {default}]", what.trim_end_matches('.'));
-    let long_help = format!(
-        "{what}\n\nTakes {}.\n[env: {}] [default: {default}]",
-        setting.limit().replace('`', ""),
-        setting.variable()
-    );
+    let accepted = match setting.placeholder() {
+        // These settings accept any text, which is not worth a line.
+        "TEXT" | "DIR" => String::new(),
+        _ => format!("Accepts {}.\n", setting.limit().replace('`', "")),
+    };
+    let long_help = format!("{what}\n\n{accepted}[env: {}] [default: {default}]", setting.variable());
     let argument = Arg::new(setting.name);
     let argument = if setting.is_switch() { argument.num_args(0..=1).default_missing_value("true") } else { argument };
     argument
@@ -102,7 +110,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let environment = |name: &str| std::env::var(name).ok();
     let config = Config::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
     telemetry::start(&config.log_filter).map_err(|error| {
-        Failure::new(Exit::Usage, format!("log_filter: {error}; write it like warn or info,cluster=debug"))
+        Failure::new(
+            Exit::Usage,
+            format!("invalid log_filter: {error}; use a value such as warn or info,cluster=debug"),
+        )
     })?;
     let open_files_max = environment::allow_many_open_files();
     let config = Config { is_restored: arguments.restored, open_files_max, ..config };
@@ -128,21 +139,22 @@ pub fn run(arguments: &Arguments) -> Outcome {
 async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let mut signals = Signals::new()?;
     if config.data_dir == Config::default().data_dir {
-        tell(format_args!("data goes to the directory {}; --data-dir names another one", config.data_dir));
+        tell(format_args!("using the default data directory {}; set --data-dir to change it", config.data_dir));
     }
     let environment = Environment::system(&config.data_dir)
-        .map_err(|error| Failure::io(format!("creating data_dir {}", config.data_dir), &error))?;
+        .map_err(|error| Failure::io(format!("creating data directory {}", config.data_dir), &error))?;
     // What `dev` starts may be temporary.
     if let Some(place) = environment::volatile_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
         tell(format_args!(
-            "warning: data_dir {} is in {place}: what this node has acked is lost when that goes; give it a directory on a disk",
+            "warning: data directory {} is in {place}, which is not persistent, so this node can lose acknowledged \
+             events; set --data-dir to a directory on a persistent disk",
             config.data_dir
         ));
     }
     if environment::birth(config.data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
         tell(format_args!(
-            "warning: the file system of data_dir {} does not say when files were created, so this node cannot notice that it runs \
-             in an older copy; if you restore backups, set wait_for_all",
+            "warning: the file system of data directory {} does not record file creation times, so this node cannot \
+             detect that it was started from an outdated copy; if you restore backups, set wait_for_all",
             config.data_dir
         ));
     }
@@ -157,15 +169,17 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let mut node = std::pin::pin!(hourmark_node::run(config, environment, engine, read_file, shutdown, announce));
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),
-        () = signals.next() => "told to by a signal",
-        () = parent_gone(), if exit_with_parent => "the process that started this node is gone",
+        () = signals.next() => "received a shutdown signal",
+        () = parent_gone(), if exit_with_parent => "the parent process has exited",
     };
     tell(format_args!("stopping: {reason}"));
     // An error means that the node has ended by itself; its outcome is read below.
     let _ = stop.send(());
     tokio::select! {
         outcome = &mut node => Ok(outcome?),
-        () = signals.next() => Err(Failure::new(Exit::Failed, "second signal: stopped at once, nothing acked is lost")),
+        () = signals.next() => {
+            Err(Failure::new(Exit::Failed, "second signal: stopped immediately; no acknowledged events were lost"))
+        }
     }
 }
 

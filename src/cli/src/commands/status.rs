@@ -1,6 +1,6 @@
 //! `hourmark status`: shows nodes, partitions, leaders, lag and disk usage.
 
-use crate::cluster_view::{ClusterView, NodeView, PartitionView};
+use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
@@ -16,22 +16,30 @@ use std::time::Duration;
 /// How long to wait for the details of a single node, once another has described the cluster.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Show nodes, partitions, leaders, lag and disk
+/// Show the status of nodes and partitions
 ///
-/// `behind` is how many log entries the slowest live replica of a partition has still to apply; `lag_events` how many
-/// events are on disk but not yet part of stored rollups (questions see them all the same). CSV lists the partitions
-/// only; JSON has everything. Exit code 4: some partition has no leader with a majority.
+/// Lists each node with its disk usage, and each partition with its leader, replicas and lag.
+///
+/// The `lag` column (`lag_events` in JSON and CSV) counts events that are in the log but not yet in stored rollups.
+/// Queries already include these events. The `behind` column counts log entries that the slowest live replica has not
+/// applied yet.
+///
+/// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
+/// leader with a majority.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Check the cluster on this machine
   hourmark status
+
+  # Get the status of a remote cluster as JSON
   hourmark status -o json --server http://10.0.0.5:3600")]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Give up after this long
+    /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -46,15 +54,15 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     output::print(&match format {
         Format::Table => status.to_text(),
         Format::Json => json(&status),
-        Format::Csv => status.partitions_table().to_csv(),
+        Format::Csv => status.partitions_table(|id| id.to_string(), " ").to_csv(),
     })?;
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if led == all {
         return Ok(());
     }
     let message = format!(
-        "{} of {all} partitions have no leader with a majority behind it: they take no writes, and only `consistency=local` \
-         reads them",
+        "{} of {all} partitions have no leader with a majority, so they reject writes and serve only queries with \
+         --consistency local; start the nodes that are down, and check the network between the nodes",
         all - led
     );
     Err(Failure::new(Exit::Unavailable, message))
@@ -80,7 +88,22 @@ struct Status {
     partitions: Vec<PartitionStatus>,
     needs_key: bool,
     nodes_encrypted: bool,
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
+    #[serde(skip)]
+    names: NodeNames,
+}
+
+/// A security warning of one node.
+#[derive(Debug)]
+struct Warning {
+    node: u64,
+    text: String,
+}
+
+impl Serialize for Warning {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&format!("node {}: {}", self.node, self.text))
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -126,14 +149,14 @@ impl Status {
             feature_level: node.feature_level,
         };
         let views = [(view.node_id, view)].into_iter().chain(own_views.iter().map(|(id, own)| (*id, own)));
-        let warnings = views
-            .collect::<BTreeMap<_, _>>()
-            .into_iter()
-            .flat_map(|(id, own)| own.security.warnings.iter().map(move |warning| format!("node {id}: {warning}")));
+        let warnings = views.collect::<BTreeMap<_, _>>().into_iter().flat_map(|(id, own)| {
+            own.security.warnings.iter().map(move |text| Warning { node: id, text: text.clone() })
+        });
         Status {
             needs_key: view.security.needs_key,
             nodes_encrypted: view.security.nodes_encrypted,
             warnings: warnings.collect(),
+            names: NodeNames::of(view),
             cluster_id: view.cluster_id.clone(),
             feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
@@ -144,17 +167,20 @@ impl Status {
     fn to_text(&self) -> String {
         let alive = self.nodes.iter().filter(|node| node.alive).count();
         let led = self.partitions.iter().filter(|partition| partition.leader.is_some()).count();
-        let level = self.feature_level.map_or(String::new(), |level| format!(", feature level {level}"));
-        let protections =
-            [(self.needs_key, "\nrequests need a key"), (self.nodes_encrypted, "\nnodes talk by TLS only")];
+        let level = self.feature_level.map_or(String::new(), |level| format!(" (feature level {level})"));
+        let protections = [
+            (self.needs_key, "\nauthentication is enabled"),
+            (self.nodes_encrypted, "\nTLS is required between nodes"),
+        ];
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
-        let notes: String =
-            protections.chain(self.warnings.iter().map(|warning| format!("\nwarning: {warning}"))).collect();
+        let warnings =
+            self.warnings.iter().map(|Warning { node, text }| format!("\nwarning: {}: {text}", self.names.name(*node)));
+        let notes: String = protections.chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
-        let mut partitions = self.partitions_table();
-        partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", ""));
+        let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
+        partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
         format!(
-            "cluster {}: {alive} of {} nodes alive, {led} of {} partitions led{level}{notes}\n\n{}\n{}",
+            "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}\n{}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),
@@ -189,17 +215,18 @@ impl Status {
         table
     }
 
-    fn partitions_table(&self) -> Table {
+    /// Builds the partition table. `node` formats a node number, and `separator` goes between replicas.
+    fn partitions_table(&self, node: impl Fn(u64) -> String, separator: &str) -> Table {
         let header =
             ["partition", "leader", "replicas", "term", "commit_offset", "consumed_offset", "lag_events", "behind"];
         let mut table = Table::new(header);
         let number = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
         table.rows.extend(self.partitions.iter().map(|partition| {
-            let replicas: Vec<_> = partition.replicas.iter().map(u64::to_string).collect();
+            let replicas: Vec<_> = partition.replicas.iter().copied().map(&node).collect();
             vec![
                 partition.id.to_string(),
-                partition.leader.map_or("none".to_owned(), |leader| leader.to_string()),
-                replicas.join(" "),
+                partition.leader.map_or("none".to_owned(), &node),
+                replicas.join(separator),
                 partition.term.to_string(),
                 number(partition.commit_offset),
                 number(partition.consumed_offset),
@@ -264,14 +291,24 @@ mod tests {
         let own = BTreeMap::from([(1, view(100, Some(12 << 20))), (2, view(93, None))]);
         assert_eq!(
             Status::new(&view(100, None), &own).to_text(),
-            "cluster c0ffee: 1 of 2 nodes alive, 1 of 2 partitions led, feature level 2\n\n\
+            "cluster c0ffee (feature level 2)\n1 of 2 nodes alive, 1 of 2 partitions have a leader\n\n\
              node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
                 1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB  0.2.0\n   \
                 2  node-2  127.0.0.1:3610  127.0.0.1:3611  no         0         2\n\n\
-             partition  leader  replicas  term  commit  consumed  lag_events  behind\n        \
-                     0  1       1 2          3     100        90          12       7\n        \
-                     1  none    2            4\n"
+             partition  leader  replicas        term  commit  consumed  lag  behind\n        \
+                     0  node-1  node-1, node-2     3     100        90   12       7\n        \
+                     1  none    node-2             4\n"
         );
+    }
+
+    #[test]
+    fn a_warning_names_its_node_in_the_table_and_numbers_it_in_json() {
+        let mut view = view(100, None);
+        view.node_id = 2;
+        view.security.warnings.push("exposed".to_owned());
+        let status = Status::new(&view, &BTreeMap::new());
+        assert!(status.to_text().contains("\nwarning: node-2: exposed\n"));
+        assert_eq!(serde_json::to_value(&status).unwrap()["warnings"], json!(["node 2: exposed"]));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `hourmark verify`: checks that all replicas are identical and that every event is accounted for. Digests and counters are
 //! compared between replicas at the same offset.
 
-use crate::cluster_view::{ClusterView, NodeView, PartitionView};
+use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
@@ -18,25 +18,31 @@ use tokio::time::Instant;
 /// How often to ask again while replicas are at different offsets.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Check that replicas are identical and that every event is accounted for
+/// Check that replicas match and no events are missing
 ///
-/// Asks each node what its replicas hold. Replicas at the same `consumed_offset` must have the same digest, and of the
-/// events in the log each one is counted, a duplicate, in quarantine, or pending: behind `consumed_offset`, and counted at
-/// the next checkpoint. JSON also says how many of the counted were erased or have expired.
+/// Requests a digest of each replica from every node. Replicas at the same `consumed_offset` must have the same digest.
+/// Every event in the log must be counted, a duplicate, quarantined or pending. Pending events come after
+/// `consumed_offset` and are counted at the next checkpoint. JSON output also shows how many counted events were erased
+/// or have expired.
 ///
-/// While events arrive, replicas stand at different offsets: they are asked again until they meet. Exit
-/// code 1: something differs, they did not meet in time, or a node did not answer and the others alone were compared.
+/// While events are arriving, replicas can be at different offsets. The command retries until the offsets match.
+///
+/// The exit code is 1 if a check fails, if the offsets do not match before the timeout, or if a node does not respond.
+/// In the last case, the other nodes are still compared.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Compare all replicas
   hourmark verify
+
+  # Allow more time on a busy cluster, and print the result as JSON
   hourmark verify -o json --timeout 60s")]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Give up after this long
+    /// Maximum time to wait for all replicas to respond and reach the same offset
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -82,7 +88,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
-        return show(&comparison, arguments.output.format());
+        return show(&comparison, &NodeNames::of(&view), arguments.output.format());
     }
 }
 
@@ -114,7 +120,7 @@ async fn fetch_digests(
             Err(error) => return Err(error.into()),
         };
         if answer.node_id != node.id {
-            return Err(mistaken(node, answer.node_id));
+            return Err(mistaken(&NodeNames::of(view), node, answer.node_id));
         }
         let is_held = |digest: &Digest| {
             view.partitions.iter().any(|known| known.id == digest.partition && may_hold(known, node.id))
@@ -137,11 +143,13 @@ async fn fetch_digest(
 }
 
 /// The failure when another node than expected has answered: a loopback address or 0.0.0.0 leads to the machine that asks.
-fn mistaken(node: &NodeView, answered: u64) -> Failure {
-    let NodeView { id, name, http_addr, .. } = node;
+fn mistaken(names: &NodeNames, node: &NodeView, answered: u64) -> Failure {
     let message = format!(
-        "nothing was compared: {http_addr} is the address of node {id} ({name}), but node {answered} answered there; start \
-         each node with an --http-addr that reaches it from here"
+        "nothing was compared: {} is the address of {}, but {} responded there; start each node with an --http-addr or \
+         --advertise-http-addr that is reachable from this machine",
+        node.http_addr,
+        names.name_and_number(node.id),
+        names.name_and_number(answered)
     );
     Failure::new(Exit::Failed, message)
 }
@@ -176,7 +184,7 @@ fn is_balanced(digest: &Digest) -> bool {
     parts.into_iter().try_fold(0u64, u64::checked_add) == Some(digest.events) && digest.erased <= digest.counted
 }
 
-fn show(comparison: &Comparison, format: Format) -> Outcome {
+fn show(comparison: &Comparison, names: &NodeNames, format: Format) -> Outcome {
     let mut table = Table::new([
         "partition",
         "node",
@@ -191,7 +199,7 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
     table.rows.extend(comparison.replicas.iter().map(|Replica { node, digest }| {
         vec![
             digest.partition.to_string(),
-            node.to_string(),
+            if format == Format::Table { names.name(*node) } else { node.to_string() },
             digest.consumed_offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string()),
             digest.events.to_string(),
             digest.counted.to_string(),
@@ -210,7 +218,7 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
     if let erased @ 1.. = partitions.map(|replicas| replicas[0].digest.erased).sum::<u64>() {
         tell(format_args!("{erased} of the counted events were erased or have expired"));
     }
-    let silent = comparison.not_compared.iter().map(|name| format!("{name} did not answer: not compared"));
+    let silent = comparison.not_compared.iter().map(|name| format!("{name} did not respond, so it was not compared"));
     let silent: Vec<_> = silent.collect();
     let message = match comparison.verdict {
         Finding::Identical if silent.is_empty() => {
@@ -220,11 +228,13 @@ fn show(comparison: &Comparison, format: Format) -> Outcome {
         Finding::Identical if comparison.replicas.is_empty() => "nothing was compared",
         Finding::Identical => "the other replicas are identical, and every event is accounted for",
         Finding::Unbalanced => {
-            "a replica's log holds other events than the counted, duplicate, quarantined and pending ones"
+            "on at least one replica, the counted, duplicate, quarantined and pending events do not add up to the \
+             events in the log"
         }
-        Finding::Different => "replicas at the same offset have different digests",
+        Finding::Different => "the replicas differ: they have different digests at the same offset",
         Finding::Moving => {
-            "the replicas never stood at the same offset; try again when fewer events arrive, or with a longer --timeout"
+            "the replicas did not reach the same offset in time; retry with a longer --timeout, or when fewer events \
+             are arriving"
         }
     };
     let lines: Vec<_> = silent.iter().map(String::as_str).chain([message]).collect();

@@ -18,41 +18,53 @@ use std::path::PathBuf;
 /// Apps that are listed before the question.
 const NAMED_MAX: usize = 20;
 
-/// Erase apps, or some of their hours, for good
+/// Permanently delete apps or time ranges
 ///
-/// Shows what would go, and asks. All events that were acked before go, on every replica; events that are sent afterwards count as
-/// usual. Only whole UTC hours can be erased. Exit code 3: there was nothing to erase.
+/// Shows how much data would be erased and prompts for confirmation. All matching events that were acknowledged before
+/// the command are erased from every replica. Events sent afterwards are counted as usual.
+///
+/// Only whole UTC hours can be erased. The exit code is 3 if no events match.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("apps").required(true), after_help = "\
 Examples:
-  hourmark erase chekout                          an app that was misspelt
+  # Erase a misspelled app
+  hourmark erase chekout
+
+  # Erase two hours of an app
   hourmark erase checkout --from 2026-11-22T20 --to 2026-11-22T22
-  hourmark erase --prefix acme- --yes             a customer who leaves
-  hourmark erase --all --to 1971-01-01            events whose clock was in seconds
-  hourmark erase --file events.ndjson             take an import back")]
+
+  # Erase all apps of a customer, without a confirmation prompt
+  hourmark erase --prefix acme- --yes
+
+  # Erase events that a wrong clock placed in 1970
+  hourmark erase --all --to 1971-01-01
+
+  # Undo an import
+  hourmark erase --file events.ndjson")]
 pub struct Arguments {
-    /// The app
+    /// Name of the app to erase
     #[arg(group = "apps")]
     app: Option<String>,
-    /// All apps whose names begin so
+    /// Erase all apps with this name prefix
     #[arg(long, group = "apps")]
     prefix: Option<String>,
-    /// All apps
+    /// Erase all apps
     #[arg(long, group = "apps")]
     all: bool,
-    /// The hours in which this file has events, app by app; - is stdin
+    /// Undo an import: for each app, erase the hours in which this file has events. Use - for stdin
     #[arg(long, group = "apps", conflicts_with_all = ["from", "to"], value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// With --file: also if these hours have more or fewer events than the file
+    /// With --file, erase the hours even if they contain more or fewer events than the file
     #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
     force: bool,
-    /// With --file: how many of its events counted, if some were refused for their time; send says so [default: all]
+    /// With --file, the number of events that were accepted, if some were rejected because of their timestamps.
+    /// `hourmark send` prints this number [default: all events in the file]
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
     events: Option<u64>,
-    /// The start of the first hour: 2026-11-22, 2026-11-22T20 or RFC 3339 [default: the beginning]
+    /// Start of the time range, inclusive: 2026-11-22, 2026-11-22T20 (both UTC) or RFC 3339 [default: no limit]
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// The end of the last hour [default: the end]
+    /// End of the time range, exclusive [default: no limit]
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
     #[command(flatten)]
@@ -84,22 +96,23 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         }
         arguments.name_apps(&client).await?;
         if confirmation.dry_run || found.events == 0 {
-            return arguments.show(&EraseResponse { dry_run: confirmation.dry_run, ..found });
+            return arguments.show(&client, &EraseResponse { dry_run: confirmation.dry_run, ..found }).await;
         }
         confirmation.prompt(&found)?;
     }
-    arguments.show(&send(&client, &requests, false, confirmation).await?)?;
+    arguments.show(&client, &send(&client, &requests, false, confirmation).await?).await?;
     if arguments.file.is_some() {
-        tell("To count the same file anew, send it with --again.");
+        tell("To import this file again, use `hourmark send` with --again.");
     }
     Ok(())
 }
 
 fn not_the_files(file: u64, found: u64) -> String {
     format!(
-        "nothing was erased: {file} events of the file were expected, but its hours have {found}. Another number of its lines \
-         counted (--events says how many), it was counted twice, \
-         or others have sent events for the same apps and hours, which cannot be told from its own. --force erases all {found}"
+        "nothing was erased: expected {file} events from the file, but the same apps and hours contain {found}\n\
+         If only some of the file's events were accepted, pass their number with --events. Otherwise, the file was \
+         counted twice, or other clients sent events for these apps and hours. Their events cannot be separated from \
+         the file's. To erase all {found} events, add --force."
     )
 }
 
@@ -113,7 +126,7 @@ impl Arguments {
         if !self.fields.flags().is_empty() {
             return Err(Failure::new(
                 Exit::Usage,
-                format!("{} is for reading a --file", self.fields.flags().trim_start()),
+                format!("{} can only be used with --file", self.fields.flags().trim_start()),
             ));
         }
         if let Some(app_id) = self.app.clone() {
@@ -138,7 +151,7 @@ impl Arguments {
         Ok(())
     }
 
-    fn show(&self, answer: &EraseResponse) -> Outcome {
+    async fn show(&self, client: &Client, answer: &EraseResponse) -> Outcome {
         let mut table = Table::new(["apps", "hours", "events"]);
         table.rows.push([answer.apps, answer.hours, answer.events].map(|count| count.to_string()).into());
         match self.output.format() {
@@ -147,12 +160,12 @@ impl Arguments {
             Format::Table => {}
         }
         if answer.events == 0 {
-            tell_pending(answer);
+            tell_pending(client, answer).await;
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
-            let hint = if has_star { "; * is no wildcard: give --prefix what the names begin with" } else { "" };
-            return Err(Failure::new(Exit::NotFound, format!("there are no such events{hint}")));
+            let hint = if has_star { "; * is not a wildcard, so use --prefix without it" } else { "" };
+            return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
         }
-        tell_outcome(answer);
+        tell_outcome(client, answer).await;
         Ok(())
     }
 }
