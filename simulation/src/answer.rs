@@ -41,7 +41,7 @@ pub struct Summary {
 impl Summary {
     /// Parses a summary.
     pub fn read(answer: &Value) -> Result<Summary, String> {
-        let hours = answer["hours"].as_u64().ok_or_else(|| format!("an answer without hours: {answer}"))?;
+        let hours = answer["hours"].as_u64().ok_or_else(|| format!("the response has no valid hours: {answer}"))?;
         Ok(Summary { hours, whole: Hour::read_summary(answer)? })
     }
 }
@@ -56,7 +56,7 @@ pub struct Top {
 impl Top {
     /// Parses the apps of a ranking by count, and checks that it is one.
     pub fn read(answer: &Value) -> Result<Top, String> {
-        let rows = answer["apps"].as_array().ok_or_else(|| format!("an answer without apps: {answer}"))?;
+        let rows = answer["apps"].as_array().ok_or_else(|| format!("the response has no valid apps: {answer}"))?;
         let read = |row: &Value| {
             Ok((row["app_id"].as_str().unwrap_or_default().to_owned(), Hour::read_from(row, &answer["from"], 0)?))
         };
@@ -64,14 +64,19 @@ impl Top {
         let is_ranked = apps.len() == rows.len() && rows.iter().rev().is_sorted_by_key(|row| row["count"].as_u64());
         let count: u64 = apps.values().map(|app| app.count).sum();
         let is_whole = answer["app_count"] == rows.len() && answer["total"]["count"].as_u64().unwrap_or(0) == count;
-        if is_ranked && is_whole { Ok(Top { apps }) } else { Err(format!("no ranking of all apps: {answer}")) }
+        if is_ranked && is_whole {
+            Ok(Top { apps })
+        } else {
+            Err(format!("the ranking is incomplete or out of order: {answer}"))
+        }
     }
 }
 
 impl Hour {
     /// Parses one hour.
     pub fn read(answer: &Value) -> Result<Hour, String> {
-        let revision = answer["revision"].as_u64().ok_or_else(|| format!("an answer without revision: {answer}"))?;
+        let revision =
+            answer["revision"].as_u64().ok_or_else(|| format!("the response has no valid revision: {answer}"))?;
         Hour::read_from(answer, &answer["hour"], revision)
     }
 
@@ -81,14 +86,14 @@ impl Hour {
     }
 
     fn read_from(answer: &Value, hour: &Value, revision: u64) -> Result<Hour, String> {
-        let strange = |name: &str| format!("an answer without {name}: {answer}");
+        let strange = |name: &str| format!("the response has no valid {name}: {answer}");
         let number = |name: &str| answer[name].as_f64().ok_or_else(|| strange(name));
         let whole = |name: &str| answer[name].as_u64().ok_or_else(|| strange(name));
         let quantiles = answer["quantiles"].as_array().ok_or_else(|| strange("quantiles"))?;
         let quantiles =
             quantiles.iter().map(|quantile| Some((quantile["q"].as_f64()?, quantile["value_ms"].as_f64()?)));
         Ok(Hour {
-            hour: hour.as_str().and_then(hour_of_text).ok_or_else(|| strange("its hour"))?,
+            hour: hour.as_str().and_then(hour_of_text).ok_or_else(|| strange("hour"))?,
             count: whole("count")?,
             revision,
             late: whole("late")?,
@@ -96,7 +101,7 @@ impl Hour {
             min_ms: number("min_ms")?,
             max_ms: number("max_ms")?,
             relative_accuracy: number("relative_accuracy")?,
-            quantiles: quantiles.collect::<Option<_>>().ok_or_else(|| strange("values of quantiles"))?,
+            quantiles: quantiles.collect::<Option<_>>().ok_or_else(|| strange("quantile values"))?,
         })
     }
 

@@ -86,7 +86,7 @@ impl Client {
         let exchange = self.exchange(host, method, path, headers, body);
         let answer = match tokio::time::timeout(TIMEOUT, exchange).await {
             Ok(answer) => answer,
-            Err(_) => Err("no answer in time".to_owned()),
+            Err(_) => Err("timed out".to_owned()),
         };
         let name = &self.name;
         match &answer {
@@ -124,7 +124,7 @@ impl Client {
             // The network may lose the bytes: either way nothing of them may count.
             let _ = stream.write_all(bytes).await;
         }
-        trace::line(format_args!("{}: hung up on {host}", self.name));
+        trace::line(format_args!("{}: closed the connection to {host}", self.name));
     }
 
     /// Asks for one hour of an app; `Ok(None)` if it has no events.
@@ -185,13 +185,13 @@ impl Client {
             let last = match self.get(host, path).await {
                 Ok(answer) if answer.status == 200 => return Ok(answer.body),
                 Ok(answer) if answer.status == 500 && !self.is_about_disk(host, &answer) => {
-                    return Err(format!("{host} answers {path}: 500 {}", answer.body));
+                    return Err(format!("GET {host}{path} returned 500 {}", answer.body));
                 }
                 Ok(answer) => answer.body.to_string(),
                 Err(error) => error,
             };
             if tokio::time::Instant::now() > deadline {
-                return Err(format!("{host} does not answer {path}: {last}"));
+                return Err(format!("GET {host}{path} keeps failing: {last}"));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }

@@ -1,31 +1,37 @@
-//! Deterministic simulation of a cluster: the product's own node code on a simulated network, disk, clock and random
+//! Deterministic simulation of a cluster. Runs the production node code with a simulated network, disks, clocks and random
 //! numbers.
 //!
-//! A plan decides everything: two [`run`]s of one plan give the same trace, byte for byte, if each has a process of its own
-//! (tokio numbers its tasks per process). The simulated clients use the public HTTP API. This crate does not depend on the
-//! product, which passes in how to start a node.
+//! A plan determines the whole run. Two [`run`]s of the same plan give the same trace, byte for byte, provided that each runs
+//! in its own process (tokio numbers its tasks per process). The simulated clients use the public HTTP API. This crate does
+//! not depend on the node's crates: the caller passes in a function that starts a node.
 //!
 //! ```text
-//!   scenarios, schedule   make a plan: the world, the load, the faults
-//!   world                 runs nodes and clients step by step, applies faults and ends them
+//!   scenarios, schedule   build a plan: the environment, the load and the faults
+//!   world                 steps nodes and clients, and starts and ends faults
 //!   kernel                machines and the network between them
-//!   environment           a node's network, disk, clock, random numbers, tasks
-//!   workload, client      what clients do;  oracle: what they know
-//!   observe               typed observations from inside the nodes;  logging: their log messages, for people
-//!   invariants            what must hold;   coverage: what must have happened
-//!   trace, timeline       what was seen, for a hash and for people
+//!   environment           a node's network, disk, clock, random numbers and tasks
+//!   workload, client      the simulated clients
+//!   oracle                the expected results, derived from requests and acknowledgements
+//!   observe               typed observations from inside the nodes
+//!   logging               the nodes' log messages, which no check depends on
+//!   invariants            the properties that every run must satisfy
+//!   coverage              the situations that a campaign must reach
+//!   trace, timeline       the record of a run, as a hash and in readable form
 //! ```
 //!
-//! Where to add what: a fault is a variant of [`schedule::Fault`], which says what else it needs; a scenario is a row of
-//! [`scenarios::SCENARIOS`]; an invariant is a file in `invariants`; a situation to reach is a row of
-//! [`coverage::SITUATIONS`].
+//! To extend the simulator:
+//!
+//! - A fault is a variant of [`schedule::Fault`]. The documentation of [`schedule`] lists the other steps.
+//! - A scenario is an entry in [`scenarios::SCENARIOS`].
+//! - An invariant is a file in `invariants`.
+//! - A situation is an entry in [`coverage::SITUATIONS`].
 
 #![warn(clippy::print_stderr, reason = "`eprintln!` panics where nobody reads stderr any more")]
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
-    "the simulator needs --cfg tokio_unstable (set in .cargo/config.toml; a RUSTFLAGS variable replaces it): without it \
-     tokio's own random numbers are not seeded, and two runs of one seed differ"
+    "the simulator requires --cfg tokio_unstable to seed tokio's random numbers; .cargo/config.toml sets this flag, \
+     but RUSTFLAGS overrides that file, so add the flag to RUSTFLAGS"
 );
 
 mod answer;
@@ -82,7 +88,7 @@ pub fn run(plan: &Plan, start: &StartNode, recording: Recording) -> (Report, Vec
         trace::line(format_args!("panic: {panic}"));
         let machine = kernel::time::running();
         if ["", "clients"].contains(&machine.as_str()) {
-            trace::say(format_args!("the simulator panics: {panic}"));
+            trace::say(format_args!("the simulator panicked: {panic}"));
         } else if !panic.payload_as_str().is_some_and(|text| text.starts_with("simulated: ")) {
             observe::panicked(&machine, &panic.to_string());
         }

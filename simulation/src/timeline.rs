@@ -53,7 +53,7 @@ pub fn on_observation(machine: &str, observation: Observation<'_>) {
         Observation::SnapshotInstalled { group, .. } => note(format_args!("snapshot of group {group} installed")),
         Observation::MembershipChanging { group } => note(format_args!("changing the members of group {group}")),
         Observation::NodeJoined => note(format_args!("joined the cluster")),
-        Observation::NodeFailed { reason } => note(format_args!("node stops: {reason}")),
+        Observation::NodeFailed { reason } => note(format_args!("node stopped: {reason}")),
         Observation::ConsumerStopped { partition, reason, .. } => {
             note(format_args!("aggregator of partition {partition} stopped: {reason}"));
         }

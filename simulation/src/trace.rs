@@ -108,7 +108,7 @@ impl Trace {
         if let Some(sink) = &mut self.sink
             && let Err(error) = writeln!(sink, "{}", line())
         {
-            say(format_args!("the trace cannot be written any further: {error}"));
+            say(format_args!("writing the trace failed, so the file is incomplete: {error}"));
             self.sink = None;
         }
     }

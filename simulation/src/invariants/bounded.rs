@@ -17,10 +17,10 @@ pub fn bounded(host: &str, metrics: &str) -> Result<(), Violation> {
     for (name, most) in
         [("hourmark_ingest_in_flight_bytes", IN_FLIGHT_BYTES_MAX), ("hourmark_disk_bytes", DISK_BYTES_MAX)]
     {
-        let value =
-            figure(metrics, name).ok_or_else(|| Violation::new("bounded", format!("{host} does not tell {name}")))?;
+        let value = figure(metrics, name)
+            .ok_or_else(|| Violation::new("bounded", format!("{host} does not report the metric {name}")))?;
         if value > most {
-            return Err(Violation::new("bounded", format!("{host}: {name} is {value}, must be at most {most}")));
+            return Err(Violation::new("bounded", format!("{host}: {name} is {value}, expected at most {most}")));
         }
     }
     Ok(())
@@ -31,16 +31,16 @@ pub fn bounded(host: &str, metrics: &str) -> Result<(), Violation> {
 pub fn settled_bounds(host: &str, metrics: &str, bytes_max: u64) -> Result<(), Violation> {
     let held = figure(metrics, "hourmark_ingest_in_flight_bytes");
     if held != Some(0) {
-        let detail = format!("{host} holds {held:?} bytes of requests while there are none");
+        let detail = format!("{host} reports {held:?} bytes in flight, but no request is in flight");
         return Err(Violation::new("bounded", detail));
     }
     match figure(metrics, "hourmark_log_bytes") {
         Some(bytes) if bytes <= bytes_max => Ok(()),
         Some(bytes) => {
-            let detail = format!("{host}: the log holds {bytes} bytes, must come below {bytes_max}");
+            let detail = format!("{host}: the log has {bytes} bytes, expected at most {bytes_max}");
             Err(Violation::new("bounded", detail))
         }
-        None => Err(Violation::new("bounded", format!("{host} does not tell of its log"))),
+        None => Err(Violation::new("bounded", format!("{host} does not report the metric hourmark_log_bytes"))),
     }
 }
 

@@ -45,7 +45,8 @@ fn check(host: &str, missing: u64, quarantined: u64) -> Result<(), Violation> {
     if missing <= quarantined {
         return Ok(());
     }
-    let detail = format!("{host}: {missing} acked events are not counted, {quarantined} are in quarantine");
+    let detail =
+        format!("{host}: {missing} acknowledged events are not counted, but only {quarantined} are quarantined");
     Err(Violation::new("conserved", detail))
 }
 

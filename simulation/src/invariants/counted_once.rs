@@ -17,7 +17,10 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
     let mut found = BTreeMap::new();
     for app in apps(client, host).await?.into_iter().filter(|app| !app.starts_with(ERASED_PREFIX)) {
         if !ledger.apps().contains(app.as_str()) {
-            return Err(Violation::new("nothing-unsent", format!("{host} has events of {app}, which nobody sent")));
+            return Err(Violation::new(
+                "nothing-unsent",
+                format!("{host} has events for app {app}, which no client sent"),
+            ));
         }
         for hour in client.settled_hours(host, &app).await.map_err(unanswered)? {
             found.insert((app.clone(), hour.hour), hour);
@@ -35,12 +38,15 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
         match answer {
             None if account.acked.count == 0 => {}
             None => {
-                let detail = format!("{place}: {} acked events are lost", account.acked.count);
+                let detail = format!("{place}: {} acknowledged events are missing", account.acked.count);
                 return Err(Violation::new("counted-once", detail));
             }
             Some(answer) => {
                 if answer.count != account.acked.count {
-                    let detail = format!("{place}: count is {}, acked were {}", answer.count, account.acked.count);
+                    let detail = format!(
+                        "{place}: count is {}, but {} events were acknowledged",
+                        answer.count, account.acked.count
+                    );
                     return Err(Violation::new("counted-once", detail));
                 }
                 exact(&place, &answer, &account.acked)?;
@@ -59,7 +65,9 @@ pub async fn counted_once(client: &Client, host: &str, ledger: &Ledger, may_miss
         fresh_marked(&place(host, key), answer.as_ref(), before, markers)?;
     }
     match found.first_key_value() {
-        Some((key, _)) => Err(Violation::new("nothing-unsent", format!("{} was never sent", place(host, key)))),
+        Some((key, _)) => {
+            Err(Violation::new("nothing-unsent", format!("{} has events that no client sent", place(host, key))))
+        }
         None => Ok(missing),
     }
 }
@@ -78,13 +86,13 @@ async fn ranges_merge(client: &Client, host: &str, ledger: &Ledger) -> Result<()
         exact(&place, &answer.whole, &whole.acked)?;
         let hours = ledger.hours_acked(app);
         if answer.hours != hours {
-            let detail = format!("{place}: {} hours have events, must be {hours}", answer.hours);
+            let detail = format!("{place}: {} hours have events, expected {hours}", answer.hours);
             return Err(Violation::new("exact-numbers", detail));
         }
         whole.values.sort_unstable();
         quantiles_bounded(&place, &answer.whole, &whole.values)?;
         if app.starts_with(SHARED_PREFIX) {
-            let place = format!("{host}, {app} among all apps");
+            let place = format!("{host}, {app} in the ranking");
             let row = top.apps.get(app).ok_or_else(|| Violation::new("counted-once", format!("{place} is missing")))?;
             exact(&place, row, &whole.acked)?;
             quantiles_bounded(&place, row, &whole.values)?;

@@ -14,7 +14,7 @@ pub fn check_erased(path: &str, answer: &Value, (hours, events): (u64, u64)) -> 
     }
     Err(Violation::new(
         "erased-exactly",
-        format!("DELETE {path} of {events} events in {hours} hours is answered {answer}"),
+        format!("DELETE {path} should erase {events} events in {hours} hours, but returned {answer}"),
     ))
 }
 
@@ -24,5 +24,5 @@ pub fn check_left(place: &str, answer: Option<&Hour>, left: Option<&Tally>) -> R
     if found == left {
         return Ok(());
     }
-    Err(Violation::new("erased-exactly", format!("{place}: count and sum are {found:?}, and must be {left:?}")))
+    Err(Violation::new("erased-exactly", format!("{place}: count and sum are {found:?}, expected {left:?}")))
 }

@@ -17,7 +17,7 @@ pub fn exact(place: &str, answer: &Hour, truth: &Tally) -> Result<(), Violation>
     match pairs.into_iter().find(|(_, found, truth)| found != truth) {
         None => Ok(()),
         Some((name, found, truth)) => {
-            Err(Violation::new("exact-numbers", format!("{place}: {name} is {found}, must be {truth}")))
+            Err(Violation::new("exact-numbers", format!("{place}: {name} is {found}, expected {truth}")))
         }
     }
 }

@@ -36,14 +36,15 @@ pub fn fresh_shared(place: &str, answer: Option<&Hour>, floor: &Floor, account: 
         if floor.acked.count.max(floor.seen.count) == 0 {
             return Ok(());
         }
-        return Err(Violation::new(NAME, format!("{place} has no events, known when it was asked was {floor:?}")));
+        return Err(Violation::new(NAME, format!("{place} has no events, expected at least {floor:?}")));
     };
     within_sent(place, answer, &account.sent)?;
     if !holds(answer, &floor.acked) || !floor.seen.is_within(answer) {
-        return Err(Violation::new(NAME, format!("{place} is {answer:?}, known when it was asked was {floor:?}")));
+        return Err(Violation::new(NAME, format!("{place} is {answer:?}, expected at least {floor:?}")));
     }
     if answer.revision < floor.seen.revision {
-        let detail = format!("{place} has revision {} after {}", answer.revision, floor.seen.revision);
+        let detail =
+            format!("{place} has revision {}, but an earlier read returned {}", answer.revision, floor.seen.revision);
         return Err(Violation::new("monotone", detail));
     }
     account.seen.add(answer);
@@ -56,7 +57,9 @@ pub fn fresh_local(place: &str, answer: Option<&Hour>, own: &Tally, account: &Ac
     match answer {
         None if own.count == 0 => Ok(()),
         Some(answer) if holds(answer, own) => within_sent(place, answer, &account.sent),
-        _ => Err(Violation::new(NAME, format!("{place} is {answer:?}, up to the token asked with are {own:?}"))),
+        _ => {
+            Err(Violation::new(NAME, format!("{place} is {answer:?}, but the query's token requires at least {own:?}")))
+        }
     }
 }
 
@@ -82,7 +85,7 @@ fn within_sent(place: &str, answer: &Hour, sent: &Tally) -> Result<(), Violation
     if is_within {
         return Ok(());
     }
-    Err(Violation::new("nothing-unsent", format!("{place} is {answer:?}, all that was sent is {sent:?}")))
+    Err(Violation::new("nothing-unsent", format!("{place} is {answer:?}, but clients sent only {sent:?}")))
 }
 
 #[cfg(test)]

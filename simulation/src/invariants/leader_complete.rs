@@ -34,7 +34,7 @@ impl LeaderComplete {
         // The first one is this leadership itself.
         let newer = stretches.range(leadership..).nth(1).map(|(_, (first, _))| *first);
         if older.is_some_and(|older| older >= at.offset) || newer.is_some_and(|newer| newer <= at.offset) {
-            let detail = format!("{at:?} of group {group} stands between entries of other leaderships");
+            let detail = format!("{at:?} of group {group} is out of order with the entries of other leaders");
             return Err(Violation::new("leader-complete", detail));
         }
         Ok(())

@@ -19,9 +19,8 @@ impl LedOnce {
         if held == incarnation {
             return Ok(());
         }
-        let detail = format!(
-            "{machine} leads group {group} in term {term} in incarnation {incarnation}, after it did in incarnation {held}"
-        );
+        let detail =
+            format!("{machine} leads group {group} in term {term} in two incarnations, {held} and {incarnation}");
         Err(Violation::new("led-once", detail))
     }
 }

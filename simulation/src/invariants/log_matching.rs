@@ -43,13 +43,15 @@ impl LogMatching {
     pub fn applied(&mut self, machine: &str, group: u64, at: Position, hash: u64) -> Result<(), Violation> {
         let known = *self.entries.entry((group, at.offset)).or_insert((at, hash));
         if known != (at, hash) {
-            let detail = format!("{machine} applied {at:?} ({hash:08x}) in group {group}, another applied {known:?}");
+            let detail =
+                format!("{machine} applied {at:?} ({hash:08x}) in group {group}, but another node applied {known:?}");
             return Err(Violation::new("log-matching", detail));
         }
         let last = self.last.insert((machine.to_owned(), group), at.offset);
         match last {
             Some(last) if last + 1 != at.offset => {
-                let detail = format!("{machine} applied offset {} of group {group} right after {last}", at.offset);
+                let detail =
+                    format!("{machine} applied offset {} of group {group} directly after offset {last}", at.offset);
                 Err(Violation::new("log-matching", detail))
             }
             _ => Ok(()),

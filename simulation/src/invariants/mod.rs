@@ -56,7 +56,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
         "bounded",
         "docs/reference/configuration.md, inflight_bytes_max, log_bytes_max; docs/internals/architecture.md, purging",
     ),
-    ("stays-up", "docs/reference/guarantees.md, Failures: what stops a node"),
+    ("stays-up", "docs/reference/guarantees.md, Failures"),
     ("serves-again", "docs/reference/guarantees.md, Failures"),
     ("writes-go-on", "docs/reference/guarantees.md, Failures"),
 ];

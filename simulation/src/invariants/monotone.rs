@@ -37,7 +37,8 @@ impl ConsumedMonotone {
         match before.filter(|before| *before > offset) {
             None => Ok(()),
             Some(before) => {
-                let detail = format!("{machine} goes on at {offset} of partition {partition}, {before} was durable");
+                let detail =
+                    format!("{machine} resumed partition {partition} at offset {offset}, but {before} was durable");
                 Err(Violation::new("monotone", detail))
             }
         }
@@ -47,13 +48,16 @@ impl ConsumedMonotone {
     pub fn consumed(&mut self, machine: &str, partition: u64, through: u64, offset: u64) -> Result<(), Violation> {
         let last = self.reached.insert((machine.to_owned(), partition), through);
         if last.is_some_and(|last| last >= through) {
-            let detail = format!("{machine} moved consumed of partition {partition} from {last:?} to {through}");
+            let detail =
+                format!("{machine} did not advance consumed in partition {partition}: {last:?}, then {through}");
             return Err(Violation::new("monotone", detail));
         }
         let by = *self.checkpoints.entry((partition, through)).or_insert(offset);
         if by != offset {
-            let detail =
-                format!("{machine} reached {through} of partition {partition} by checkpoint {offset}, another by {by}");
+            let detail = format!(
+                "{machine} reached offset {through} of partition {partition} with checkpoint {offset}, but another \
+                 node used checkpoint {by}"
+            );
             return Err(Violation::new("monotone", detail));
         }
         Ok(())

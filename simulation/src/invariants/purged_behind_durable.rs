@@ -34,7 +34,9 @@ impl PurgedBehindDurable {
         if durable.is_some_and(|durable| durable >= offset) {
             return Ok(());
         }
-        let detail = format!("{machine} purged partition {partition} up to {offset}, its rollups reach {durable:?}");
+        let detail = format!(
+            "{machine} purged partition {partition} up to offset {offset}, but the durable offset is {durable:?}"
+        );
         Err(Violation::new("purged-behind-durable", detail))
     }
 }

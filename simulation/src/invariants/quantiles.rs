@@ -13,7 +13,8 @@ pub fn quantiles_bounded(place: &str, answer: &Hour, sorted: &[u64]) -> Result<(
         let truth = below + rank.fract() * (above - below);
         if (value - truth).abs() > answer.relative_accuracy * truth * (1.0 + 1e-9) {
             let bound = answer.relative_accuracy;
-            let detail = format!("{place}: quantile {q} is {value}, must be within {bound} of {truth}");
+            let detail =
+                format!("{place}: quantile {q} is {value}, expected {truth} with a relative error of at most {bound}");
             return Err(Violation::new("quantiles-bounded", detail));
         }
     }

@@ -13,7 +13,7 @@ pub fn check_repeat(events: u64, answer: &Value) -> Result<(), Violation> {
     if answer["accepted"] == 0 && answer["duplicate"] == events && answer["rejected"] == 0 {
         return Ok(());
     }
-    Err(Violation::new(NAME, format!("a request of {events} events, acked before, is answered {answer}")))
+    Err(Violation::new(NAME, format!("a retry of an acknowledged request with {events} events returned {answer}")))
 }
 
 /// Checks the answer to another body with the sequence of an acked request.
@@ -21,7 +21,7 @@ pub fn check_reused_sequence(status: u16, answer: &Value) -> Result<(), Violatio
     if status == 409 && answer["code"] == "sequence_reused" {
         return Ok(());
     }
-    Err(Violation::new(NAME, format!("another body under a used sequence is answered {status} {answer}")))
+    Err(Violation::new(NAME, format!("reusing a sequence number with a different body returned {status} {answer}")))
 }
 
 #[cfg(test)]

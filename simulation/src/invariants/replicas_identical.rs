@@ -63,7 +63,8 @@ fn compare(host: &str, partition: u64, consumed: &str, digest: &Value, known: &m
         return Ok(());
     }
     let (other, other_host) = first;
-    let detail = format!("partition {partition} at {consumed}: {host} has {digest}, {other_host} has {other}");
+    let detail =
+        format!("partition {partition} at offset {consumed}: {host} has digest {digest}, but {other_host} has {other}");
     Err(Violation::new("replicas-identical", detail))
 }
 

@@ -18,7 +18,7 @@ pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -
             Some(reason) => reason,
         };
         if tokio::time::Instant::now() > deadline {
-            let detail = format!("not whole again {} s after the last fault: {last}", within.as_secs());
+            let detail = format!("not recovered {} s after the last fault: {last}", within.as_secs());
             return Err(Violation::new("serves-again", detail));
         }
         tokio::time::sleep(Duration::from_millis(250)).await;
@@ -34,15 +34,15 @@ async fn not_whole(client: &Client, hosts: &[String]) -> Option<String> {
     let ready = hosts.iter().map(async |host| match ask(client, host, "/readyz").await {
         Ok(answer) if answer.status == 200 => None,
         Ok(answer) => Some(format!("{host} is not ready: {}", answer.body)),
-        Err(error) => Some(format!("{host} does not answer: {error}")),
+        Err(error) => Some(format!("{host} does not respond: {error}")),
     });
     if let Some(reason) = join_all(ready).await.into_iter().flatten().next() {
         return Some(reason);
     }
     let whole = hosts.iter().map(async |host| match ask(client, host, "/v1/cluster").await {
         Ok(answer) if answer.status == 200 && is_whole(&answer.body, hosts.len()) => None,
-        Ok(answer) => Some(format!("{host} sees {}", answer.body)),
-        Err(error) => Some(format!("{host} does not answer: {error}")),
+        Ok(answer) => Some(format!("{host} reports an incomplete cluster: {}", answer.body)),
+        Err(error) => Some(format!("{host} does not respond: {error}")),
     });
     join_all(whole).await.into_iter().flatten().next()
 }

@@ -73,7 +73,7 @@ impl Watch {
 
     /// A node has panicked.
     pub fn panicked(&mut self, machine: &str, what: &str) {
-        self.violation.get_or_insert(Violation::new("stays-up", format!("{machine} panics: {what}")));
+        self.violation.get_or_insert(Violation::new("stays-up", format!("{machine} panicked: {what}")));
     }
 
     /// Returns what the latest process of a node has found wrong with its data.

@@ -10,6 +10,6 @@ pub fn writes_go_on(waited: Duration, most: Duration) -> Result<(), Violation> {
     if waited <= most {
         return Ok(());
     }
-    let detail = format!("a request waited {} ms for its ack at nodes without a fault", waited.as_millis());
+    let detail = format!("healthy nodes took {} ms to acknowledge a request", waited.as_millis());
     Err(Violation::new("writes-go-on", detail))
 }

@@ -60,17 +60,19 @@ impl Markers {
             events_found += digit;
             let was_acked = before.requests.get(number).is_some_and(|(_, known)| *known == Outcome::Acked);
             match digit {
-                0 if was_acked => return Err(format!("request {number} of {events} events was acked and is missing")),
+                0 if was_acked => return Err(format!("acknowledged request {number} with {events} events is missing")),
                 0 => {}
                 found if found != *events => {
-                    return Err(format!("request {number} of {events} events counts {found} events"));
+                    return Err(format!("request {number} with {events} events was counted as {found} events"));
                 }
-                _ if *outcome == Outcome::Refused => return Err(format!("request {number} was refused and counts")),
+                _ if *outcome == Outcome::Refused => {
+                    return Err(format!("request {number} was rejected but is counted"));
+                }
                 _ => {}
             }
         }
         if rest != 0 || events_found != count {
-            return Err(format!("count {count} and sum {sum_ns} ns hold events that were never sent"));
+            return Err(format!("count {count} and sum {sum_ns} ns include events that were never sent"));
         }
         Ok(())
     }
@@ -96,10 +98,10 @@ mod tests {
         let check = |count, sum| markers.check(&markers, count, sum);
         assert_eq!(check(2, 2), Ok(()), "the acked one alone");
         assert_eq!(check(3, 2 + 64), Ok(()), "the unknown one too");
-        assert!(check(1, 64).unwrap_err().contains("acked and is missing"));
-        assert!(check(4, 4).unwrap_err().contains("counts 4 events"), "twice");
-        assert!(check(1, 1).unwrap_err().contains("counts 1 events"), "a part");
-        assert!(check(5, 2 + 3 * 4096).unwrap_err().contains("was refused"));
+        assert!(check(1, 64).unwrap_err().contains("acknowledged request 0 with 2 events is missing"));
+        assert!(check(4, 4).unwrap_err().contains("counted as 4 events"), "twice");
+        assert!(check(1, 1).unwrap_err().contains("counted as 1 events"), "a part");
+        assert!(check(5, 2 + 3 * 4096).unwrap_err().contains("was rejected"));
         assert!(check(3, 2 + 64 * 64 * 64).unwrap_err().contains("never sent"));
     }
 

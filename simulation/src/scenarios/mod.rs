@@ -24,36 +24,36 @@ pub struct Scenario {
 
 /// All scenarios. The first is the default.
 pub const SCENARIOS: &[Scenario] = &[
-    Scenario { name: "swarm", about: "each seed draws its own world and its own mix of faults", plan: swarm::plan },
+    Scenario { name: "swarm", about: "each seed selects a random cluster, load and mix of faults", plan: swarm::plan },
     // Second because it takes the longest: if it started last, it would run alone while all other cores are idle.
     Scenario {
         name: "quiet-hours",
-        about: "an hour and a half of little traffic and a power cut now and then",
+        about: "90 minutes of light traffic with occasional power cuts",
         plan: time::quiet_hours,
     },
     Scenario {
         name: "split-and-crash",
-        about: "one node is cut off and comes back, then all nodes lose power, one after the other or at once",
+        about: "one node is isolated and reconnects, then all nodes lose power, one by one or together",
         plan: processes::split_and_crash,
     },
     Scenario {
         name: "leader-lost",
-        about: "a leader is killed, paused, cut off, or its disk hangs: writes go on at the others within two seconds",
+        about: "a leader is killed, paused or isolated, or its disk hangs; writes must resume within 2 s",
         plan: processes::leader_lost,
     },
     Scenario {
         name: "lost-while-balancing",
-        about: "a node is cut off while leaders are spread over a new cluster: nothing is handed over to it",
+        about: "a node is isolated while a new cluster balances its leaders; it must not become a leader",
         plan: network::lost_while_balancing,
     },
     Scenario {
         name: "leader-isolated",
-        about: "leaders are cut off from everyone, one after the other",
+        about: "leaders are isolated from all nodes and clients, one after another",
         plan: network::leader_isolated,
     },
     Scenario {
         name: "leader-returns",
-        about: "leaders are cut off for about as long as an election, again and again, and come back believing that they still lead",
+        about: "leaders are repeatedly isolated for about one election, and return as stale leaders",
         plan: network::leader_returns,
     },
     Scenario {
@@ -63,103 +63,119 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "flapping-link",
-        about: "a leader's network comes and goes, faster and slower",
+        about: "a leader's network repeatedly fails and recovers, at different intervals",
         plan: network::flapping_link,
     },
     Scenario {
         name: "bridge",
-        about: "only one of five nodes reaches the others, and they reach only it",
+        about: "four of five nodes can communicate only with the fifth; later the cluster splits in two",
         plan: network::bridge,
     },
-    Scenario { name: "slow-link", about: "a leader's messages take half a second and more", plan: network::slow_link },
+    Scenario {
+        name: "slow-link",
+        about: "a leader's messages are delayed by half a second or more",
+        plan: network::slow_link,
+    },
     Scenario {
         name: "lossy-network",
-        about: "links fail again and again: what is under way is lost, and connections with it",
+        about: "links fail repeatedly, which drops messages in flight and breaks connections",
         plan: network::lossy_network,
     },
     Scenario {
         name: "rolling-restart",
-        about: "every node is stopped in order and started again, in turn",
+        about: "the nodes are shut down gracefully and restarted, one at a time",
         plan: processes::rolling_restart,
     },
     Scenario {
         name: "rack-lost",
-        about: "two of five nodes lose power at once and stay away for long",
+        about: "two of five nodes lose power together and stay down for over half a minute",
         plan: processes::rack_lost,
     },
     Scenario {
         name: "blackout",
-        about: "all nodes lose power at once, again and again, on slow disks",
+        about: "all nodes repeatedly lose power at the same time, with slow disks",
         plan: processes::blackout,
     },
     Scenario {
         name: "torn-tail",
-        about: "the power goes in the middle of writes, syncs and renames",
+        about: "nodes lose power in the middle of writes, syncs and renames",
         plan: processes::torn_tail,
     },
     Scenario {
         name: "restart-loop",
-        about: "a node is killed whenever it has just started",
+        about: "a node is repeatedly killed just after it starts",
         plan: processes::restart_loop,
     },
     Scenario {
         name: "pause-leader",
-        about: "a leader is paused for seconds and continues as if nothing had happened",
+        about: "a leader is paused for several seconds and then resumes",
         plan: processes::pause_leader,
     },
-    Scenario { name: "clock-jump", about: "wall clocks jump by hours, forward and back", plan: time::clock_jump },
-    Scenario { name: "disk-full", about: "a leader's disk is full, then a follower's", plan: disks::disk_full },
+    Scenario {
+        name: "clock-jump",
+        about: "wall clocks jump forward and backward by up to a day",
+        plan: time::clock_jump,
+    },
+    Scenario {
+        name: "disk-full",
+        about: "a leader's disk fills up, then the disk of a random node",
+        plan: disks::disk_full,
+    },
     Scenario {
         name: "fsync-fails",
-        about: "a sync fails: the node must stop, and nothing it promised may be lost",
+        about: "an fsync fails; the node must stop without losing acknowledged events",
         plan: disks::fsync_fails,
     },
-    Scenario { name: "slow-disk", about: "a leader's disk takes seconds for everything", plan: disks::slow_disk },
     Scenario {
-        name: "slow-node",
-        about: "a node's disk and processor are slow for two minutes",
-        plan: disks::slow_node,
+        name: "slow-disk",
+        about: "every operation on a leader's disk takes up to several seconds",
+        plan: disks::slow_disk,
     },
+    Scenario { name: "slow-node", about: "a node's disk and CPU are slow for two minutes", plan: disks::slow_node },
     Scenario {
         name: "disk-hangs",
-        about: "a leader's disk does nothing for three quarters of an hour, then goes on",
+        about: "a leader's disk hangs for 45 minutes and then recovers",
         plan: disks::disk_hangs,
     },
-    Scenario { name: "bit-rot", about: "a bit flips in a node's stored rollups while it is off", plan: disks::bit_rot },
+    Scenario {
+        name: "bit-rot",
+        about: "a bit flips in a node's stored rollups while the node is down",
+        plan: disks::bit_rot,
+    },
     Scenario {
         name: "rotten-log",
-        about: "a bit flips in a node's log while it is off: the node must refuse to start, and is removed",
+        about: "a bit flips in a stopped node's log; the node must fail to start and is then removed",
         plan: disks::rotten_log,
     },
     Scenario {
         name: "poison-entry",
-        about: "every aggregator panics at one entry, which is then quarantined",
+        about: "one log entry makes every aggregator panic, and is then quarantined",
         plan: aggregators::poison_entry,
     },
-    Scenario {
-        name: "aggregator-panics",
-        about: "aggregators panic again and again",
-        plan: aggregators::aggregator_panics,
-    },
+    Scenario { name: "aggregator-panics", about: "aggregators panic repeatedly", plan: aggregators::aggregator_panics },
     Scenario {
         name: "aggregators-hang",
-        about: "aggregators hang although entries wait, until they are replaced or their node is killed",
+        about: "aggregators hang with entries pending, until they are replaced or their node is killed",
         plan: aggregators::aggregators_hang,
     },
     Scenario {
         name: "late-flood",
-        about: "most events are days late, across many hours, while leaders change",
+        about: "most events arrive days late and span many hours, while leaders change",
         plan: time::late_flood,
     },
     Scenario {
         name: "erase-under-fire",
-        about: "apps are erased and hours expire while leaders are killed and cut off, and all nodes lose power",
+        about: "apps are erased and hours expire while leaders are killed or isolated and power fails",
         plan: time::erase_under_fire,
     },
-    Scenario { name: "day-border", about: "an hour and a day end while nodes are killed", plan: time::day_border },
+    Scenario {
+        name: "day-border",
+        about: "nodes are killed around midnight, when an hour and a day end",
+        plan: time::day_border,
+    },
     Scenario {
         name: "created-together",
-        about: "new nodes that are told of each other create one cluster, while they are killed and cut off",
+        about: "new nodes that know each other's addresses form one cluster while being killed or isolated",
         plan: members::created_together,
     },
     Scenario {
@@ -169,74 +185,70 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "drain-under-fire",
-        about: "a leader is drained and undrained while another is killed",
+        about: "a leader is drained and undrained while another leader is killed",
         plan: members::drain_under_fire,
     },
     Scenario {
         name: "drain-and-back",
-        about: "a node is undrained before all its replicas have moved away, again and again",
+        about: "a node is repeatedly undrained before all of its replicas have moved",
         plan: members::drain_and_back,
     },
     Scenario {
         name: "node-removed",
-        about: "a node is drained, removed, and started again: it must not take part again",
+        about: "a node is drained, removed and restarted; it must not rejoin the cluster",
         plan: members::node_removed,
     },
     Scenario {
         name: "node-replaced",
-        about: "a node is lost for good and removed by force, and a new one joins",
+        about: "a node is permanently lost and forcibly removed, and a new node joins",
         plan: members::node_replaced,
     },
     Scenario {
         name: "old-copy",
-        about: "a node comes back with a copy of its files that has forgotten acked events, while another is away: it must be refused",
+        about: "a node restarts from an outdated copy of its files while another is down; it must be rejected",
         plan: members::old_copy,
     },
     Scenario {
         name: "old-snapshot",
-        about: "the same with a snapshot of its disk; in odd seeds the node that knows better is away too, and wait_for_all is set",
+        about: "like old-copy, with a disk snapshot; odd seeds set wait_for_all and stop the third node too",
         plan: members::old_snapshot,
     },
     Scenario {
         name: "cloned-node",
-        about: "a second process starts as a node that is alive: it must stop",
+        about: "a second process starts with the identity of a running node; the clone must stop",
         plan: members::cloned_node,
     },
     Scenario {
         name: "all-moved",
-        about: "all nodes come back at other addresses, each told those of the others, and then again",
+        about: "all nodes restart at new addresses, twice, and are given each other's addresses",
         plan: members::all_moved,
     },
     Scenario {
         name: "silent-node",
-        about: "a node is silent until its replicas are created again elsewhere, and returns with the old ones, again and again",
+        about: "a node is repeatedly unreachable until its replicas are replaced, and returns with stale ones",
         plan: members::silent_node,
     },
     Scenario {
         name: "follower-away",
-        about: "a node is away until the log is purged and it needs a snapshot",
+        about: "a node is down until the log is purged, so it needs a snapshot to catch up",
         plan: members::follower_away,
     },
     Scenario {
         name: "keys-under-fire",
-        about: "keys with scopes and quotas are created, used and removed while leaders are killed and cut off",
+        about: "API keys with scopes and quotas are created, used and removed while leaders fail",
         plan: security::keys_under_fire,
     },
     Scenario {
         name: "turning-tls-on",
-        about: "one node after the other is restarted with a certificate, and writes go on; then one has a stranger's",
+        about: "nodes restart with certificates one by one under load; then one uses an untrusted CA",
         plan: security::turning_tls_on,
     },
     Scenario {
         name: "bad-certificates",
-        about: "a leader has an expired certificate, then a stranger's: it takes no part until it gets a good one",
+        about: "a leader's certificate is expired, then from an untrusted CA; it is excluded until fixed",
         plan: security::bad_certificates,
     },
-    Scenario {
-        name: "lone-node",
-        about: "a cluster of one node loses power again and again",
-        plan: processes::lone_node,
-    },
+    Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];
 
 /// Finds a scenario by its name.

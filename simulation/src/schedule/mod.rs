@@ -129,7 +129,7 @@ pub struct Step {
 
 /// Which node a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "`who` is a node's number or {\"leader_of\": PARTITION}")]
+#[serde(untagged, expecting = "`who` must be a node number or {\"leader_of\": PARTITION}")]
 pub enum Who {
     /// The node with this number.
     Node(u64),

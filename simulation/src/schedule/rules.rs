@@ -12,49 +12,55 @@ impl Plan {
         let rules = [
             (
                 (1..=7).contains(&self.nodes) && self.nodes_in_the_end() <= 9,
-                "nodes must be 1 to 7, and 9 with those that join",
+                "nodes must be 1 to 7, and at most 9 including nodes that join later",
             ),
             ((1..=8).contains(&self.partitions), "partitions must be 1 to 8"),
             // If a second node left, too, the rest might have no majority.
-            (self.departs_alone() && (self.departures() == 0 || self.nodes >= 3), "one node may leave, of 3 or more"),
+            (
+                self.departs_alone() && (self.departures() == 0 || self.nodes >= 3),
+                "only one node may leave the cluster, and only if there are at least 3 nodes",
+            ),
             // The simulated operator makes no join tokens.
-            (!self.world.certificates || self.creates_together, "certificates needs creates_together"),
+            (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
             (
                 !self.has_certificates() || self.nodes_in_the_end() == self.nodes,
-                "no node can join one with a certificate",
+                "a plan with certificates cannot add nodes",
             ),
             (self.load.apps >= 1 && self.load.events_max >= 1, "apps and events_max must be at least 1"),
-            (self.load.apps <= 1000 && self.load.events_max <= 4000, "apps may be 1000, events_max 4000"),
+            (
+                self.load.apps <= 1000 && self.load.events_max <= 4000,
+                "apps must be at most 1000, and events_max at most 4000",
+            ),
             ((20..=DAY_MS).contains(&self.load.pause_ms), "pause_ms must be 20 to 86400000"),
             (
                 !self.load.erases || self.began_ms >= MONTH_MS + 15 * DAY_MS,
-                "erases needs a beginning from 2026-11-16 on",
+                "erases requires began_ms to be on or after 2026-11-16",
             ),
-            (self.load.late_ms <= 20 * DAY_MS, "late_ms may be 20 days"),
+            (self.load.late_ms <= 20 * DAY_MS, "late_ms must be at most 20 days"),
             (
                 self.began_ms.checked_sub(self.load.late_ms).is_some_and(|first_ms| first_ms >= MONTH_MS),
-                "late_ms must not reach behind November 2026 from began_ms",
+                "began_ms minus late_ms must be on or after 2026-11-01",
             ),
             ((1..=16).contains(&(self.load.clients())), "there must be 1 to 16 clients"),
             ((1..=DAY_MS).contains(&self.load_ms), "load_ms must be 1 to 86400000"),
-            (is_pair(self.world.latency_ms), "latency_ms must be the shorter one first, both at most 60000"),
-            (is_pair(self.world.disk_ms), "disk_ms must be the shorter one first, both at most 60000"),
-            (self.world.loss_permille <= 1000, "loss_permille may be 1000"),
-            (self.world.skew_ms <= DAY_MS, "skew_ms may be 86400000"),
+            (is_pair(self.world.latency_ms), "latency_ms must be [minimum, maximum], both at most 60000"),
+            (is_pair(self.world.disk_ms), "disk_ms must be [shorter, longer], both at most 60000"),
+            (self.world.loss_permille <= 1000, "loss_permille must be at most 1000"),
+            (self.world.skew_ms <= DAY_MS, "skew_ms must be at most 86400000"),
             ((64..=1 << 20).contains(&self.world.segment_kib), "segment_kib must be 64 to 1048576"),
             ((50..=DAY_MS).contains(&self.world.checkpoint_ms), "checkpoint_ms must be 50 to 86400000"),
             ((50..=DAY_MS).contains(&self.world.write_out_ms), "write_out_ms must be 50 to 86400000"),
             ((5000..=DAY_MS).contains(&self.world.replace_after_ms), "replace_after_ms must be 5000 to 86400000"),
-            (self.world.wait_for_all_ms <= 60_000, "wait_for_all_ms may be 60000"),
+            (self.world.wait_for_all_ms <= 60_000, "wait_for_all_ms must be at most 60000"),
             (
                 (MONTH_MS..MONTH_MS + 25 * 86_400_000).contains(&self.began_ms),
-                "began_ms must lie in the first 25 days of November 2026",
+                "began_ms must be in the first 25 days of November 2026",
             ),
         ];
         for step in &self.steps {
             self.validate_step(step).map_err(|why| {
                 let line = serde_json::to_string(step).unwrap_or_default();
-                format!("{} {}: {why}: {line}", self.scenario, self.seed)
+                format!("{} seed {}: {why}: {line}", self.scenario, self.seed)
             })?;
         }
         match rules.iter().find(|(holds, _)| !holds) {
@@ -92,15 +98,15 @@ impl Plan {
             Fault::Loss { permille, .. } => permille <= 1000,
             Fault::RestartLoop { times, .. } => times <= 1000,
             Fault::BadCertificate { .. } if !self.world.certificates && !self.certifies_all_before(step.at_ms) => {
-                return Err("all nodes need a good certificate first");
+                return Err("bad_certificate requires that all nodes have a valid certificate first");
             }
             _ => true,
         };
         match () {
-            () if !is_there => Err("there is no such node or partition"),
-            () if step.at_ms > self.load_ms => Err("it would come after the load, see load_ms"),
-            () if step.fault.longest_ms() > DAY_MS => Err("it may take 86400000 ms"),
-            () if !is_sane => Err("it is out of range"),
+            () if !is_there => Err("the fault refers to a node or partition that does not exist"),
+            () if step.at_ms > self.load_ms => Err("at_ms must be at most load_ms"),
+            () if step.fault.longest_ms() > DAY_MS => Err("the fault's durations must be at most 86400000 ms"),
+            () if !is_sane => Err("a parameter of the fault is out of range"),
             () => Ok(()),
         }
     }

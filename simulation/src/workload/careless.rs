@@ -51,7 +51,7 @@ async fn send_as_another_type(actor: &Actor, host: &str, body: String) {
         && answer.status != 415
         && !may_try_again(answer.status)
     {
-        let detail = format!("text/csv is answered {} {}", answer.status, answer.body);
+        let detail = format!("a request with content type text/csv returned {} {}", answer.status, answer.body);
         actor.shared.report(Err(Violation::new("receipts-stable", detail)));
     }
 }
@@ -80,7 +80,7 @@ async fn send(actor: &mut Actor, key: &Key) {
         Ok(answer) if answer.status == 200 => {
             let receipt = ["accepted", "duplicate", "rejected"].map(|name| answer.body[name].as_u64());
             if receipt != [Some(events), Some(0), Some(bad)] {
-                let detail = format!("{events} events and {bad} bad lines are answered {}", answer.body);
+                let detail = format!("a request with {events} events and {bad} invalid lines returned {}", answer.body);
                 actor.shared.report(Err(Violation::new("receipts-stable", detail)));
             }
             learn(actor, number, Outcome::Acked);
@@ -88,13 +88,13 @@ async fn send(actor: &mut Actor, key: &Key) {
             mark_outcome(&actor.client, "ack", || format!("{events} events"));
         }
         Ok(answer) if !may_try_again(answer.status) => {
-            let detail = format!("a good request is answered {} {}", answer.status, answer.body);
+            let detail = format!("a valid request returned {} {}", answer.status, answer.body);
             actor.shared.report(Err(Violation::new("receipts-stable", detail)));
         }
         Ok(answer) => {
             refused(answer.status);
             coverage::reached("outcome_unknown");
-            mark_outcome(&actor.client, "unknown", || format!("{} by {host}", answer.status));
+            mark_outcome(&actor.client, "unknown", || format!("{} from {host}", answer.status));
         }
         Err(error) => {
             coverage::reached("outcome_unknown");

@@ -237,7 +237,7 @@ impl Eraser {
                     return Ok(answer.body);
                 }
                 Ok(answer) if !may_try_again(answer.status) => {
-                    let detail = format!("{method} {path} is answered {} {}", answer.status, answer.body);
+                    let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
                     return Err(Violation::new("receipts-stable", detail));
                 }
                 _ => self.actor.back_off().await,

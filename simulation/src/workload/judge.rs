@@ -37,7 +37,7 @@ pub(super) async fn run(mut actor: Actor) {
 async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     let shared = actor.shared.clone();
     serves_again(&actor.client, &shared.hosts(), WHOLE_WITHIN).await?;
-    trace::line(format_args!("the cluster is whole"));
+    trace::line(format_args!("the cluster is healthy"));
     shared.has_begun.set(true);
     let mut digests = Digests::new();
     while !shared.faults_are_over.get() {
@@ -50,7 +50,7 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     let deadline = Instant::now() + AGREED_WITHIN;
     while !replicas_identical(&actor.client, &hosts, &mut digests).await? {
         if Instant::now() > deadline {
-            return Err(Violation::new("replicas-identical", "replicas do not reach the same position"));
+            return Err(Violation::new("replicas-identical", "the replicas did not converge on the same offset"));
         }
         sleep(Duration::from_millis(500)).await;
     }
@@ -63,7 +63,7 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     for host in &hosts {
         let missing = counted_once(&actor.client, host, &ledger, shared.may_miss).await?;
         conserved(&actor.client, &hosts, host, missing).await?;
-        trace::line(format_args!("{host} answers exactly what was acked"));
+        trace::line(format_args!("{host} returns exactly the acknowledged events"));
     }
     Ok(())
 }
@@ -74,7 +74,7 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
     let shared = &actor.shared;
     loop {
         let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
-        until(ANSWERED_WITHIN, "clients' last requests are not answered", is_done).await?;
+        until(ANSWERED_WITHIN, "client requests are still pending", is_done).await?;
         let hosts = shared.hosts();
         let whole = serves_again(&actor.client, &hosts, WHOLE_WITHIN).await;
         if hosts == shared.hosts() {
@@ -92,7 +92,8 @@ async fn takes_events(actor: &mut Actor, host: &str, sequence: u64) -> Result<()
     let body = ndjson(&events);
     let sent = send_until_answered(actor, Some(host), "judge", sequence, apps, &body);
     if tokio::time::timeout(ANSWERED_WITHIN, sent).await.is_err() {
-        let detail = format!("{host} takes no events {} s after the last fault", ANSWERED_WITHIN.as_secs());
+        let detail =
+            format!("{host} still does not accept events {} s after the last fault", ANSWERED_WITHIN.as_secs());
         return Err(Violation::new("serves-again", detail));
     }
     actor.shared.ledger.borrow_mut().acked(&events);

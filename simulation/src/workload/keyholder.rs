@@ -43,7 +43,7 @@ pub(super) async fn run(mut actor: Actor) {
         for _ in 0..REQUESTS_BEFORE {
             holder.send(false).await;
         }
-        holder.try_everywhere("outside", "a key for other apps").await;
+        holder.try_everywhere("outside", "an API key that is scoped to other apps").await;
         let is_removed = Cell::new(false);
         let removal = async {
             let answer = decided(&admin, &hosts, "DELETE", &format!("/v1/keys/{name}"), "").await;
@@ -57,7 +57,7 @@ pub(super) async fn run(mut actor: Actor) {
         };
         if is_confirmed(&join(removal, load).await.0) {
             coverage::reached("key_removed");
-            holder.try_everywhere("app-0", "a removed key").await;
+            holder.try_everywhere("app-0", "a removed API key").await;
         }
     }
 }
@@ -92,7 +92,7 @@ impl Holder<'_> {
                 Ok(answer) if answer.status == 401 && may_be_gone => client = actor.client.clone(),
                 Ok(answer) if answer.body["code"] == "over_quota" => coverage::reached("over_quota"),
                 Ok(answer) if !may_try_again(answer.status) => {
-                    let detail = format!("a good key is answered {} {}", answer.status, answer.body);
+                    let detail = format!("a request with a valid API key returned {} {}", answer.status, answer.body);
                     actor.shared.report(Err(Violation::new("receipts-stable", detail)));
                 }
                 _ => {}

@@ -85,7 +85,7 @@ async fn send_order(actor: &mut Actor, method: &str, path: &str) -> u16 {
                 return answer.status;
             }
             Ok(answer) if !may_try_again(answer.status) => {
-                let detail = format!("{method} {path} is answered {} {}", answer.status, answer.body);
+                let detail = format!("{method} {path} returned {} {}", answer.status, answer.body);
                 actor.shared.report(Err(Violation::new("serves-again", detail)));
                 actor.back_off().await;
             }

@@ -71,7 +71,7 @@ pub(super) async fn send_until_answered(
         }
         let is_shut_out = actor.shared.shut_out.borrow().get(&host).is_some_and(|since| *since < begun);
         if let Some(answer) = answer.as_ref().ok().filter(|_| is_shut_out) {
-            actor.shared.report(kept_out("a client, although its certificate is bad", &host, answer.status));
+            actor.shared.report(kept_out("a client while the node's certificate was invalid", &host, answer.status));
         }
         match answer {
             Ok(answer) if answer.status == 200 => {
@@ -84,13 +84,13 @@ pub(super) async fn send_until_answered(
                 return answer.body["token"].as_str().unwrap_or_default().to_owned();
             }
             Ok(answer) if !may_try_again(answer.status) => {
-                let detail = format!("a good request is answered {} {}", answer.status, answer.body);
+                let detail = format!("a valid request returned {} {}", answer.status, answer.body);
                 actor.shared.report(Err(Violation::new("receipts-stable", detail)));
                 return String::new();
             }
             Ok(answer) => {
                 refused(answer.status);
-                mark_outcome(&actor.client, "refused", || format!("{} by {host}", answer.status));
+                mark_outcome(&actor.client, "refused", || format!("{} from {host}", answer.status));
             }
             Err(error) => mark_outcome(&actor.client, "unknown", || format!("{error} at {host}")),
         }
@@ -109,7 +109,7 @@ fn check_receipt(actor: &Actor, answer: &Answer, count: u64, attempts: u64) {
     }
     let is_right = accepted.saturating_add(duplicate) == count && number("rejected") == 0;
     if !is_right || (attempts == 0 && duplicate > 0) {
-        let detail = format!("a request of {count} events, attempt {attempts}, is answered {}", answer.body);
+        let detail = format!("a request with {count} events (retry {attempts}) returned {}", answer.body);
         actor.shared.report(Err(Violation::new("receipts-stable", detail)));
     }
 }
@@ -128,7 +128,7 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
         200 if is_same => actor.shared.report(check_repeat(count, &answer.body)),
         status if !is_same => actor.shared.report(check_reused_sequence(status, &answer.body)),
         status => {
-            let detail = format!("a repeated request is answered {status} {}", answer.body);
+            let detail = format!("a repeated request returned {status} {}", answer.body);
             actor.shared.report(Err(Violation::new("receipts-stable", detail)));
         }
     }

@@ -97,14 +97,16 @@ async fn top(actor: &mut Actor) {
         let acked =
             before.get(app).filter(|_| !actor.shared.may_miss).map_or_else(Tally::default, |before| before.acked);
         actor.shared.report(fresh_local(
-            &format!("{host}, {app} among all apps"),
+            &format!("{host}, {app} in the ranking"),
             top.apps.remove(app).as_ref(),
             &acked,
             account,
         ));
     }
     if let Some(app) = top.apps.keys().next() {
-        actor.shared.report(Err(Violation::new("nothing-unsent", format!("{host} ranks {app}, which nobody sent"))));
+        actor
+            .shared
+            .report(Err(Violation::new("nothing-unsent", format!("{host} ranks app {app}, which no client sent"))));
     }
 }
 
@@ -149,7 +151,7 @@ async fn local(actor: &mut Actor) {
         if answer.as_ref().map_or(0, |answer| answer.count) < acked {
             coverage::reached("local_read_behind");
         }
-        let place = format!("{host} locally, {} {}", key.0, hour_text(key.1));
+        let place = format!("{host} (local read), {} {}", key.0, hour_text(key.1));
         let ledger = actor.shared.ledger.borrow();
         let checked = fresh_local(&place, answer.as_ref(), &Tally::default(), &ledger.shared[&key]);
         drop(ledger);
@@ -170,7 +172,7 @@ async fn own_write(actor: &mut Actor) {
     let floor = if has_floor { Floor::of(actor.shared.ledger.borrow().shared.get(key)) } else { Floor::none() };
     if let Some(answer) = ask(actor, &host, key, &more).await {
         coverage::reached("own_write_read");
-        let place = format!("{host} after {}, {} {}", receipt.token, key.0, hour_text(key.1));
+        let place = format!("{host} (token {}), {} {}", receipt.token, key.0, hour_text(key.1));
         let mut ledger = actor.shared.ledger.borrow_mut();
         let account = ledger.shared.get_mut(key).expect("keys stay");
         let mut checked = fresh_local(&place, answer.as_ref(), &own, account);

@@ -59,12 +59,12 @@ async fn hang_up(actor: &mut Actor, host: &str) {
 fn must_be_refused(actor: &Actor, status: Result<u16, String>, what: &str) {
     match status {
         Ok(200) => {
-            let detail = format!("{what:?} was accepted");
+            let detail = format!("the invalid request {what:?} was accepted");
             actor.shared.report(Err(Violation::new("nothing-unsent", detail)));
         }
         Ok(status) if (400..500).contains(&status) => coverage::reached("garbage_refused"),
         Ok(status) if !may_try_again(status) => {
-            let detail = format!("{what:?} is answered {status}");
+            let detail = format!("the invalid request {what:?} returned {status}");
             actor.shared.report(Err(Violation::new("receipts-stable", detail)));
         }
         _ => {}

@@ -267,7 +267,7 @@ impl World {
             } else if is_noticed(&copy, disk) {
                 disk.restore(&copy)
             } else {
-                return trace::line(format_args!("n{node} keeps its files: the copy is too fresh to be noticed"));
+                return trace::line(format_args!("n{node} keeps its files: the copy is too recent to be detected"));
             }
             self.watch.borrow_mut().bit_flipped(&node_name(node));
         }
@@ -330,7 +330,7 @@ impl World {
                 }
                 self.shared.faulty_disks.borrow_mut().insert(node_name(node));
                 self.node(node).excused_until = Some(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
-                trace::line(format_args!("bit {bit} of n{node}'s {} turns over", path.display()));
+                trace::line(format_args!("flipped bit {bit} of {} on n{node}", path.display()));
                 return disk.flip_bit(&path, bit);
             }
             bit -= bits;

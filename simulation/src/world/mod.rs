@@ -122,7 +122,7 @@ impl World {
             self.shared.report(Err(violation));
         }
         if time::now() > end {
-            self.shared.report(Err(Violation::new("serves-again", "the run does not come to its end")));
+            self.shared.report(Err(Violation::new("serves-again", "the run exceeded its limit of simulated time")));
         }
         self.shared.violation.borrow_mut().take()
     }
@@ -151,8 +151,8 @@ impl World {
 
     /// Ends all faults and starts all nodes that are down.
     fn end_faults(&mut self) {
-        trace::line(format_args!("faults are over, no new requests"));
-        timeline::mark("faults", "end", || "faults are over, no new requests".to_owned());
+        trace::line(format_args!("all faults have ended; clients send no new requests"));
+        timeline::mark("faults", "end", || "all faults have ended; clients send no new requests".to_owned());
         let follow_ups = std::mem::take(&mut self.follow_ups);
         follow_ups.into_values().for_each(|next| self.end_fault(next));
         observe::stop_panics();
@@ -202,7 +202,7 @@ impl World {
         if has_lost_power {
             return; // It noticed that its disk was gone before its power was.
         }
-        trace::line(format_args!("{name} ended: {ended:?}"));
+        trace::line(format_args!("{name} exited: {ended:?}"));
         node.has_ended(&watch);
         if self.shared.leaving.borrow().contains(&number) {
             return self.restart_removed(number);
@@ -219,7 +219,7 @@ impl World {
         let node = self.node(number);
         let has_disk_failed = node.hardware.disk.take_failed(EXCUSED_FOR);
         if !node.take_excuse() && !has_disk_failed {
-            self.shared.report(Err(Violation::new("stays-up", format!("{name} ended: {ended:?}"))));
+            self.shared.report(Err(Violation::new("stays-up", format!("{name} exited: {ended:?}"))));
         }
         let down_ms = self.take_down_ms(number);
         self.later(down_ms, FollowUp::Start(number));

@@ -1,4 +1,5 @@
-//! The commands that measure and test Hourmark: [`bench`](mod@bench) loads a real cluster, and [`simulate`] runs simulated ones.
+//! The commands that measure and test Hourmark: [`bench`](mod@bench) sends load to a real cluster, and [`simulate`] runs
+//! simulated clusters under faults.
 
 pub mod bench;
 #[cfg_attr(not(all(feature = "simulation", tokio_unstable)), path = "no_simulator.rs")]

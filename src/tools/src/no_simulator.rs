@@ -3,19 +3,20 @@
 use hourmark_cli::failure::{Exit, Failure, Outcome};
 use std::ffi::OsString;
 
-/// Run clusters in a simulated world
+/// Test simulated clusters under faults
 ///
-/// This build has no simulator: a release has one, and so has what `RUSTFLAGS="--cfg tokio_unstable" cargo install` builds.
+/// This build does not include the simulator. Use a release binary, or build with
+/// `RUSTFLAGS="--cfg tokio_unstable" cargo install`.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Whatever the simulator takes
+    /// Ignored in this build
     #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
     ignored: Vec<OsString>,
 }
 
 /// Fails with the way to a build that has the simulator.
 pub fn run(_: &Arguments) -> Outcome {
-    let what = "this build has no simulator: take a release's binary, or build one with \
+    let what = "this build does not include the simulator; use a release binary, or build with \
                 `RUSTFLAGS=\"--cfg tokio_unstable\" cargo install …`";
     Err(Failure::new(Exit::Usage, what))
 }

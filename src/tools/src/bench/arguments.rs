@@ -22,31 +22,48 @@ const PACED_EVENTS: usize = 10_000;
 /// Requests that each connection sends before the clock starts.
 const WARM_UP_REQUESTS: usize = 4;
 
-/// Put load on a cluster: rate, latency, cost, and whether every answer is exact
+/// Benchmark a cluster and verify its results
 ///
-/// Sends made-up events (or those of a file) over several connections, as fast as they are acked or at --rate. At a rate,
-/// latency counts from the moment a request was due, sent or not. Then it waits until everything is aggregated, asks for
-/// every hour of every app and compares: counts, sums, minima and maxima must be equal, quantiles within their bounds. The
-/// exit code is 1 if one is not.
+/// Sends generated events over several connections and reports throughput, latency and CPU time. By default, each
+/// connection sends its next request as soon as the previous one is acknowledged. With --rate, requests follow a fixed
+/// schedule, and latency is measured from the scheduled time, even if a request is sent late.
 ///
-/// With --spawn the nodes are processes of this command: then their CPU time, memory and disk are measured, too. Requests of up
-/// to 100 events go to the nodes that lead partitions then, as those of a client that asked /v1/cluster would; larger ones to
-/// all.
+/// When all events are aggregated, the command queries every hour of every app. Counts, sums, minimums and maximums must
+/// match the events exactly, and quantiles must be within their error bounds. Otherwise the exit code is 1.
+///
+/// With --spawn, the command starts the nodes itself and also measures their CPU time, memory and disk usage. It then sends
+/// requests of up to 100 events only to partition leaders, as a client that reads /v1/cluster would. Larger requests go to
+/// all nodes.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "\
 Examples:
-  hourmark bench --spawn 3                              three nodes on this machine, five million events
-  hourmark bench --spawn 3 --events 10M --format binary
-  hourmark bench --spawn 3 --rate 1000k                 latency at a million events a second
-  hourmark bench --spawn 3 --events 100k --request-events 1 --connections 64
-  hourmark bench --server http://10.0.0.5:3600 --server http://10.0.0.6:3600 -o json
-  hourmark bench query --spawn 3                        questions instead of events
-  hourmark bench local                                  what this machine could do without network and log
+  # Start three nodes on this machine and send five million events
+  hourmark bench --spawn 3
 
-The events stay in the cluster, under app names that no other run uses. CPU time is that of sending,
-storing and aggregating together: the fairest number where other work shares the machine."
+  # Send ten million events in the binary format
+  hourmark bench --spawn 3 --events 10M --format binary
+
+  # Measure latency at one million events per second
+  hourmark bench --spawn 3 --rate 1M
+
+  # Send one event per request
+  hourmark bench --spawn 3 --events 100k --request-events 1 --connections 64
+
+  # Benchmark two nodes of a running cluster
+  hourmark bench --server http://10.0.0.5:3600 --server http://10.0.0.6:3600
+
+  # Benchmark queries
+  hourmark bench query --spawn 3
+
+  # Measure parsing and aggregation alone, without network or log
+  hourmark bench local
+
+The events remain in the cluster. By default, each run uses new app names.
+
+The CPU time per event covers the client and the nodes started with --spawn.
+On a shared machine, it is a more reliable measure than throughput."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -57,33 +74,33 @@ pub struct Arguments {
     pub(super) spawn: Spawn,
     #[command(flatten)]
     pub(super) workload: Workload,
-    /// Send the events of this file (NDJSON, plain or compressed) instead of made-up ones. The cluster must not have its apps
-    /// yet: what they had before would count as wrong answers
+    /// Send the events in this NDJSON file (plain or compressed) instead of generated events. Verification fails if the
+    /// cluster already has events for the same apps
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub(super) replay: Option<PathBuf>,
-    /// Write the events as NDJSON into this file instead of sending them, to measure something else with them
+    /// Write the events to this NDJSON file instead of sending them, for example to benchmark another system
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "replay")]
     pub(super) save: Option<PathBuf>,
-    /// How events are written
+    /// Format of the request bodies
     #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = BodyFormat::Ndjson)]
     pub(super) body_format: BodyFormat,
-    /// Events of one request [default: 50k lines, or 150k events in binary; 10k at a --rate]
+    /// Events per request [default: 50k for ndjson, 150k for binary, 10k with --rate]
     #[arg(long, value_name = "NUMBER", value_parser = request_events)]
     pub(super) request_events: Option<usize>,
-    /// Connections, each with one request at a time
+    /// Number of connections; each has one request in flight
     #[arg(long, value_name = "NUMBER", default_value_t = CONNECTIONS, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(super) connections: u16,
-    /// Send this many events a second, even if answers are late [default: as many as are acked]
+    /// Send this many events per second, even if responses are slow [default: as fast as possible]
     #[arg(long, value_name = "EVENTS", value_parser = rate)]
     pub(super) rate: Option<u64>,
-    /// Events that are sent, but not measured, before the others, in whole requests [default: four requests of each connection,
-    /// but no less than a tenth and no more than a half of the others; of a file its first tenth]
+    /// Number of events to send before the measurement starts, rounded up to whole requests [default: four requests per
+    /// connection, limited to between 10% and 50% of --events; with --replay, the first 10% of the file]
     #[arg(long, value_name = "NUMBER", value_parser = count)]
     pub(super) warm_up: Option<u64>,
-    /// Send without producer and sequence: cheaper by a round trip where there are several partitions, but not safe to repeat
+    /// Omit the producer ID and sequence number. Saves a round trip with several partitions, but a retry can count twice
     #[arg(long)]
     pub(super) anonymous: bool,
-    /// Do not compare the answers with what was sent
+    /// Skip the comparison of query results with the events that were sent
     #[arg(long)]
     pub(super) no_verify: bool,
     #[command(flatten)]
@@ -119,14 +136,14 @@ impl Arguments {
         let (format, request_events) = (self.body_format, self.request_events());
         if let Some(path) = &self.replay {
             let replay = replay::read(path)?;
-            let bar = bar(replay.events.len() as u64, "building");
+            let bar = bar(replay.events.len() as u64, "generating");
             let warm_up = self.warm_up.unwrap_or(replay.events.len() as u64 / 10);
             return Ok(Load::build(replay.events.into_iter(), replay.apps, format, request_events, warm_up, &bar));
         }
         let warm_up =
             self.warm_up.unwrap_or_else(|| warm_up_events(self.workload.events, self.connections(), request_events));
         let warm_up = warm_up.next_multiple_of(request_events as u64);
-        let bar = bar(warm_up + self.workload.events, "building");
+        let bar = bar(warm_up + self.workload.events, "generating");
         let load = Load::build(
             self.workload.events(warm_up, self.workload.events),
             self.workload.app_names(run),

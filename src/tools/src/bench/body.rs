@@ -34,7 +34,7 @@ pub fn bulk_events(format: BodyFormat) -> usize {
 /// Parses the number of events of a request.
 pub fn request_events(text: &str) -> Result<usize, String> {
     let events = usize::try_from(count(text)?).ok().filter(|events| (1..=REQUEST_EVENTS_MAX).contains(events));
-    events.ok_or_else(|| format!("takes a number from 1 to {REQUEST_EVENTS_MAX}"))
+    events.ok_or_else(|| format!("expected a number from 1 to {REQUEST_EVENTS_MAX}"))
 }
 
 /// Events that are passed to the writing thread at a time.

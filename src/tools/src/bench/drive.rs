@@ -164,7 +164,10 @@ impl<W: Work> Run<'_, W> {
             let pause = backoff.next_wait();
             if begun.elapsed() + pause >= self.drive.timeout {
                 let waited = self.drive.timeout.as_secs();
-                return Err(Failure::new(Exit::Unavailable, format!("{server}: no answer within {waited} s: {why}")));
+                return Err(Failure::new(
+                    Exit::Unavailable,
+                    format!("the request to {server} did not succeed within {waited} s: {why}"),
+                ));
             }
             target.server = (target.server + 1) % self.drive.servers.len();
             if self.drive.servers.len() > 1 {

@@ -120,7 +120,10 @@ impl Work for Sending<'_> {
             }
             _ => {
                 let text = String::from_utf8_lossy(&answer.body);
-                let message = format!("request {index} of {} events: {} {text}", body.events, answer.status);
+                let message = format!(
+                    "request {index} with {} events was not fully accepted (status {}): {text}",
+                    body.events, answer.status
+                );
                 Err(Failure::new(Exit::Failed, message))
             }
         }
@@ -137,7 +140,7 @@ pub async fn drain(cluster: &Cluster) -> Result<Duration, Failure> {
             return Ok(begun.elapsed());
         }
         if begun.elapsed() > DRAIN_MAX {
-            let message = format!("{lag} acked events are not aggregated after {} s", DRAIN_MAX.as_secs());
+            let message = format!("{lag} acknowledged events are still not aggregated after {} s", DRAIN_MAX.as_secs());
             return Err(Failure::new(Exit::Failed, message));
         }
         sleep(DRAIN_POLL).await;

@@ -26,28 +26,32 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
-/// Measure what this machine could do without network and log
+/// Measure parsing and aggregation without a cluster
 ///
 /// Parses, routes, encodes, decodes and aggregates generated events in this process, on all cores. A cluster does the same
-/// work, and also takes events over HTTP, replicates and stores them: compare its rate with this one to see what that costs.
+/// work, but also receives the events over HTTP, replicates them and stores them. Compare the result with that of
+/// `hourmark bench` to see the cost of those steps.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Process five million NDJSON events
   hourmark bench local
+
+  # Process ten million events of 100,000 apps in the binary format
   hourmark bench local --events 10M --apps 100000 --format binary")]
 pub struct Arguments {
     #[command(flatten)]
     workload: Workload,
-    /// How events are written
+    /// Format of the request bodies
     #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = BodyFormat::Ndjson)]
     body_format: BodyFormat,
-    /// Events of one body [default: 50k lines, or 150k events in binary]
+    /// Events per request body [default: 50k for ndjson, 150k for binary]
     #[arg(long, value_name = "NUMBER", value_parser = request_events)]
     request_events: Option<usize>,
-    /// Threads [default: one for each core]
+    /// Number of threads [default: one per core]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: Option<u16>,
-    /// Number of partitions among which apps are divided
+    /// Number of partitions
     #[arg(long, value_name = "NUMBER", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1024))]
     partitions: u16,
     #[command(flatten)]
@@ -76,7 +80,7 @@ impl Arguments {
     async fn measure(&self) -> Result<Report, Failure> {
         let (events, apps) = (self.workload.events, self.workload.app_names(SystemEntropy.next_u64()));
         let request_events = self.request_events.unwrap_or(bulk_events(self.body_format));
-        let bar = bar(events, "building");
+        let bar = bar(events, "generating");
         let load = Load::build(self.workload.events(0, events), apps, self.body_format, request_events, 0, &bar);
         bar.finish_and_clear();
         let bytes: usize = load.bodies.iter().map(|body| body.bytes.len()).sum();
@@ -96,7 +100,7 @@ impl Arguments {
         let counted: u64 = join_all(counting).await.into_iter().sum();
         let (seconds, cpu) = (begun.elapsed().as_secs_f64().max(1e-6), Usage::own().since(before).cpu);
         if counted != events {
-            return Err(Failure::new(Exit::Failed, format!("{counted} of {events} events were counted")));
+            return Err(Failure::new(Exit::Failed, format!("counted {counted} events, expected {events}")));
         }
         Ok(Report {
             format: self.body_format,
@@ -150,7 +154,9 @@ impl Pipeline {
         loop {
             let index = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(body) = self.load.bodies.get(index) else { return Ok(()) };
-            let failed = |error: &dyn std::error::Error| Failure::new(Exit::Failed, format!("body {index}: {error}"));
+            let failed = |error: &dyn std::error::Error| {
+                Failure::new(Exit::Failed, format!("processing request body {index}: {error}"))
+            };
             let request = Request::read_with(
                 &mut builder,
                 &body.bytes,

@@ -65,8 +65,11 @@ async fn run_events(arguments: &Arguments) -> Outcome {
     output::print(&report.text(arguments.output.format()))?;
     match &report.verified {
         Some(verification) if verification.wrong > 0 => {
-            let message =
-                format!("{} answers are wrong:\n  {}", verification.wrong, verification.differences.join("\n  "));
+            let message = format!(
+                "verification failed for {} of the rollups:\n  {}",
+                verification.wrong,
+                verification.differences.join("\n  ")
+            );
             Err(Failure::new(Exit::Failed, message))
         }
         _ => Ok(()),

@@ -30,16 +30,21 @@ const QUESTIONS: usize = 20_000;
 /// Events of a request that fills a new cluster.
 const FILL_REQUEST_EVENTS: usize = 10_000;
 
-/// Ask a cluster questions: rate and latency by kind of question
+/// Measure query throughput and latency
 ///
-/// Asks about the apps that the cluster has; which one, and which of its hours, is drawn at random, hot apps more often
-/// (--zipf). Hours are as they come: sealed, amended and open ones. With --spawn, a new cluster is filled with made-up
-/// events first.
+/// Queries random apps and hours of the cluster, and reports the results for each kind of query. Some apps are queried more
+/// often than others (see --zipf). The hours can be open, sealed or amended. With --spawn, the command first starts a new
+/// cluster and fills it with generated events.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  # Start three nodes, fill them with events, and query them
   hourmark bench query --spawn 3
-  hourmark bench query --mix hour=1 --keys 1       one hour of one app, again and again
+
+  # Query one hour of one app repeatedly
+  hourmark bench query --mix hour=1 --keys 1
+
+  # Measure the latency of local summary queries on one connection
   hourmark bench query --mix summary=1 --connections 1 --consistency local")]
 pub struct Arguments {
     #[command(flatten)]
@@ -48,23 +53,23 @@ pub struct Arguments {
     spawn: Spawn,
     #[command(flatten)]
     workload: Workload,
-    /// How often which question: one hour, the hours of a day, the summary of all hours
+    /// Relative frequency of each kind of query: hour (one hour), hours (24 hours), summary (all hours of an app)
     #[arg(long, value_name = "KIND=WEIGHT,…", default_value = "hour=90,hours=5,summary=5", value_parser = mix)]
     mix: Mix,
-    /// Ask at most this many different questions
+    /// Maximum number of distinct queries
     #[arg(long, value_name = "NUMBER", default_value_t = QUESTIONS, value_parser = keys)]
     keys: usize,
-    /// How fresh the answers have to be
+    /// Read consistency of the queries
     #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
     consistency: Consistency,
-    /// How long
+    /// Duration of the measurement
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     duration: Duration,
-    /// Connections, each with one question at a time
+    /// Number of connections; each has one query in flight
     #[arg(long, value_name = "NUMBER", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=1024))]
     connections: u16,
-    /// Ask this many questions a second, even if answers are late [default: as many as are answered]
-    #[arg(long, value_name = "QUESTIONS", value_parser = rate)]
+    /// Send this many queries per second, even if responses are slow [default: as fast as possible]
+    #[arg(long, value_name = "QUERIES", value_parser = rate)]
     rate: Option<u64>,
     #[command(flatten)]
     output: Output,
@@ -86,21 +91,26 @@ struct Mix([f64; 3]);
 fn mix(text: &str) -> Result<Mix, String> {
     let mut weights = [0.0; 3];
     for part in text.split(',') {
-        let (name, weight) = part.split_once('=').ok_or("takes hour=90,hours=5,summary=5")?;
-        let kind = KINDS.iter().position(|kind| *kind == name).ok_or("knows hour, hours and summary")?;
-        weights[kind] =
-            weight.parse().ok().filter(|weight| (0.0..=1e6).contains(weight)).ok_or("weights are numbers")?;
+        let (name, weight) = part.split_once('=').ok_or("expected weights such as hour=90,hours=5,summary=5")?;
+        let kind = KINDS.iter().position(|kind| *kind == name).ok_or("the kind must be hour, hours or summary")?;
+        weights[kind] = weight
+            .parse()
+            .ok()
+            .filter(|weight| (0.0..=1e6).contains(weight))
+            .ok_or("a weight must be a number from 0 to 1000000")?;
     }
-    if weights.iter().sum::<f64>() > 0.0 { Ok(Mix(weights)) } else { Err("one weight has to be above 0".into()) }
+    if weights.iter().sum::<f64>() > 0.0 { Ok(Mix(weights)) } else { Err("at least one weight must be above 0".into()) }
 }
 
 fn keys(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|number| (1..=QUESTIONS).contains(number));
-    number.ok_or_else(|| format!("takes a number from 1 to {QUESTIONS}"))
+    number.ok_or_else(|| format!("expected a number from 1 to {QUESTIONS}"))
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).filter(|duration| !duration.is_zero()).ok_or_else(|| "write it like 10s or 1m".into())
+    parse_duration(text)
+        .filter(|duration| !duration.is_zero())
+        .ok_or_else(|| "expected a duration above zero, such as 10s or 1m".into())
 }
 
 /// An app, and the first and last hour with events.
@@ -129,7 +139,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 impl Arguments {
     async fn fill_and_query(&self, cluster: Cluster) -> Result<Report, Failure> {
         let apps = self.workload.app_names(SystemEntropy.next_u64());
-        let bar = bar(self.workload.events, "filling");
+        let bar = bar(self.workload.events, "generating");
         let events = self.workload.events(0, self.workload.events);
         let load = Load::build(events, apps, BodyFormat::Ndjson, FILL_REQUEST_EVENTS, 0, &bar);
         bar.finish_and_clear();
@@ -154,7 +164,7 @@ impl Arguments {
 
     fn questions(&self, apps: &[App]) -> Result<Vec<(usize, String)>, Failure> {
         if apps.is_empty() {
-            let message = "the cluster has no events to ask about; send some, or use --spawn";
+            let message = "the cluster has no events to query; send events first, or use --spawn";
             return Err(Failure::new(Exit::NotFound, message));
         }
         let mut random = Random::new(self.workload.seed);
@@ -246,7 +256,7 @@ impl Work for QueryDriver {
             404 => answers.empty += 1,
             status => {
                 let text = String::from_utf8_lossy(&answer.body);
-                return Err(Failure::new(Exit::Failed, format!("{path}: {status} {text}")));
+                return Err(Failure::new(Exit::Failed, format!("GET {path} failed with status {status}: {text}")));
             }
         }
         answers.latencies.add(latency);
@@ -294,12 +304,12 @@ impl QueryDriver {
 impl Report {
     fn text(&self, format: Format) -> String {
         measures(format, self, |row| {
-            row("questions/s", format!("{:.0}", self.questions_per_second));
+            row("queries/s", format!("{:.0}", self.questions_per_second));
             row("retries", self.retries.to_string());
-            latency_rows("answer", &self.latency, row);
+            latency_rows("query", &self.latency, row);
             for kind in &self.kinds {
-                row(&format!("{} questions", kind.kind), kind.questions.to_string());
-                row(&format!("{} bytes", kind.kind), format!("{:.0}", kind.answer_bytes));
+                row(&format!("{} queries", kind.kind), kind.questions.to_string());
+                row(&format!("{} response bytes", kind.kind), format!("{:.0}", kind.answer_bytes));
                 row(&format!("{} p50 ms", kind.kind), format!("{:.2}", kind.latency.p50_ms));
                 row(&format!("{} p99 ms", kind.kind), format!("{:.2}", kind.latency.p99_ms));
             }

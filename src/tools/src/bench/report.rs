@@ -81,17 +81,17 @@ impl Report {
         measures(format, self, |row| {
             row("events", self.events.to_string());
             row("seconds", format!("{:.3}", self.seconds));
-            row("acked events/s", format!("{:.0}", self.events_per_second));
+            row("acknowledged events/s", format!("{:.0}", self.events_per_second));
             row("body MB/s", format!("{:.1}", self.megabytes_per_second));
             row("requests", self.requests.to_string());
             row("partitions", self.partitions.to_string());
             row("retries", self.retries.to_string());
             latency_rows("ack", &self.ack_latency, row);
-            row("all in an answer after s", format!("{:.3}", self.answer_seconds));
-            row("all in checkpoints after s", format!("{:.2}", self.drain_seconds));
+            row("seconds until queryable", format!("{:.3}", self.answer_seconds));
+            row("seconds until checkpointed", format!("{:.2}", self.drain_seconds));
             for (number, node) in (1..).zip(&self.nodes) {
                 row(&format!("node {number} CPU s"), format!("{:.2}", node.cpu_seconds));
-                row(&format!("node {number} memory MiB, most"), (node.memory_bytes_max >> 20).to_string());
+                row(&format!("node {number} peak memory MiB"), (node.memory_bytes_max >> 20).to_string());
             }
             row("client CPU s", format!("{:.2}", self.client_cpu_seconds));
             row("CPU µs/event", format!("{:.3}", self.cpu_us_per_event));
@@ -107,7 +107,7 @@ impl Report {
             }
             if let Some(verification) = &self.verified {
                 row("rollups verified", verification.rollups.to_string());
-                row("rollups wrong", verification.wrong.to_string());
+                row("rollups incorrect", verification.wrong.to_string());
             }
         })
     }
@@ -151,7 +151,9 @@ mod tests {
             verified: Some(Verification { rollups: 7, ..Verification::default() }),
         };
         let text = report.text(Format::Table);
-        for part in ["acked events/s", " 2000\n", "partitions", "node 1 CPU s", "ack p50 ms", "rollups wrong"] {
+        for part in
+            ["acknowledged events/s", " 2000\n", "partitions", "node 1 CPU s", "ack p50 ms", "rollups incorrect"]
+        {
             assert!(text.contains(part), "{part} is missing in\n{text}");
         }
         let document: serde_json::Value = serde_json::from_str(&report.text(Format::Json)).unwrap();

@@ -10,16 +10,16 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct Spawn {
-    /// Start this many nodes as separate processes, and stop them at the end, instead of using --server
+    /// Start a cluster of this many nodes on this machine instead of using --server, and stop it afterwards
     #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub spawn: Option<u16>,
-    /// HTTP port of the first node that is started; the others follow 10 apart
+    /// HTTP port of the first spawned node; each further node adds 10
     #[arg(long, value_name = "PORT", default_value_t = 3700, value_parser = clap::value_parser!(u16).range(1024..=65000), requires = "spawn")]
     pub base_port: u16,
-    /// Where the nodes that are started keep their data [default: a temporary directory, removed at the end]
+    /// Data directory for the spawned nodes [default: a temporary directory that is deleted afterwards]
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath, requires = "spawn")]
     pub data_dir: Option<PathBuf>,
-    /// Further flags of `hourmark start` for the nodes that are started
+    /// Additional `hourmark start` flags for the spawned nodes
     #[arg(last = true, value_name = "FLAGS", requires = "spawn")]
     pub node_flags: Vec<String>,
 }
@@ -111,7 +111,7 @@ impl Spawn {
 fn ended(event: &Event, plans: &[Plan]) -> Failure {
     let message = match event {
         Event::Signal => "interrupted".to_owned(),
-        Event::Death(dead) => format!("{} ended while it was measured; see its lines above", plans[*dead].name),
+        Event::Death(dead) => format!("{} exited during the benchmark; see its log messages above", plans[*dead].name),
     };
     Failure::new(Exit::Failed, message)
 }

@@ -46,7 +46,7 @@ pub async fn verify(drive: &Drive, apps: &[String], truth: Truth) -> Result<Veri
     drive.run(&check, 0..check.questions.len(), None).await?;
     let (mut truth, mut verification) = check.state.into_inner();
     for (app, name) in apps.iter().enumerate() {
-        truth.take(app).into_iter().for_each(|(hour, _)| verification.differ(name, hour, "is missing"));
+        truth.take(app).into_iter().for_each(|(hour, _)| verification.differ(name, hour, "the rollup is missing"));
     }
     Ok(verification)
 }
@@ -98,21 +98,24 @@ impl Work for Check<'_> {
         let name = &self.apps[app];
         let page = match answer.status {
             200 => serde_json::from_slice::<Page>(&answer.body)
-                .map_err(|error| Failure::new(Exit::Failed, format!("the hours of {name}: {error}")))?,
+                .map_err(|error| Failure::new(Exit::Failed, format!("invalid response for app {name:?}: {error}")))?,
             404 => Page { hours: Vec::new() },
             status => {
                 let text = String::from_utf8_lossy(&answer.body);
-                return Err(Failure::new(Exit::Failed, format!("the hours of {name}: {status} {text}")));
+                return Err(Failure::new(
+                    Exit::Failed,
+                    format!("the query for app {name:?} failed with status {status}: {text}"),
+                ));
             }
         };
         let (truth, verification) = &mut *self.state.borrow_mut();
         for row in page.hours {
             let Some(hour) = row.hour.get(..13).and_then(Hour::parse) else {
-                let message = format!("{name}: {:?} is no hour", row.hour);
+                let message = format!("the response for app {name:?} contains an invalid hour: {:?}", row.hour);
                 return Err(Failure::new(Exit::Failed, message));
             };
             match truth.take_hour(app, hour).map(|expected| (row.difference(&expected), expected.count)) {
-                None => verification.differ(name, hour, "has events that were never sent"),
+                None => verification.differ(name, hour, "the rollup contains events that were never sent"),
                 Some((Some(difference), _)) => verification.differ(name, hour, &difference),
                 Some((None, count)) => {
                     verification.rollups += 1;
@@ -137,7 +140,7 @@ impl Row {
     /// Describes the first difference, if there is one.
     fn difference(&self, expected: &Expected) -> Option<String> {
         if self.count != expected.count {
-            return Some(format!("count {} instead of {}", self.count, expected.count));
+            return Some(format!("count is {}, expected {}", self.count, expected.count));
         }
         for (name, is, must) in [
             ("sum_ms", self.sum_ms, expected.sum_ms),
@@ -145,13 +148,13 @@ impl Row {
             ("max_ms", self.max_ms, expected.max_ms),
         ] {
             if is != must {
-                return Some(format!("{name} {is} instead of {must}"));
+                return Some(format!("{name} is {is}, expected {must}"));
             }
         }
         // The average is `sum / count`, but the node and this line round at different steps.
         let average_ms = expected.sum_ms / expected.count as f64;
         if (self.average_ms - average_ms).abs() > average_ms * 1e-15 {
-            return Some(format!("average_ms {} instead of {average_ms}", self.average_ms));
+            return Some(format!("average_ms is {}, expected {average_ms}", self.average_ms));
         }
         self.quantiles.iter().find_map(|quantile| {
             let truth = expected.quantile_ms(quantile.q);
@@ -159,7 +162,8 @@ impl Row {
             let is_bounded = quantile.low_ms <= truth * (1.0 + 1e-9) && truth <= quantile.high_ms * (1.0 + 1e-9);
             // An extra 1e-9 for the rounding of the estimate itself.
             let is_near = (quantile.value_ms - truth).abs() <= truth * (self.relative_accuracy + 1e-9);
-            (!is_bounded || !is_near).then(|| format!("quantile {} is {} for {truth}", quantile.q, quantile.value_ms))
+            (!is_bounded || !is_near)
+                .then(|| format!("quantile {} is {}, but the true value is {truth}", quantile.q, quantile.value_ms))
         })
     }
 }
@@ -195,9 +199,9 @@ mod tests {
     fn equal_is_equal_and_every_difference_is_told() {
         assert_eq!(check(&[row(2, 4.5, 2.25)]), Verification { rollups: 1, events: 2, ..Verification::default() });
         for (row, told) in [
-            (row(3, 4.5, 2.25), "a 1970-01-01T00:00:00Z: count 3 instead of 2"),
-            (row(2, 4.500_000_000_000_001, 2.25), "a 1970-01-01T00:00:00Z: sum_ms 4.500000000000001 instead of 4.5"),
-            (row(2, 4.5, 1.6), "a 1970-01-01T00:00:00Z: quantile 0.5 is 1.6 for 2.25"),
+            (row(3, 4.5, 2.25), "a 1970-01-01T00:00:00Z: count is 3, expected 2"),
+            (row(2, 4.500_000_000_000_001, 2.25), "a 1970-01-01T00:00:00Z: sum_ms is 4.500000000000001, expected 4.5"),
+            (row(2, 4.5, 1.6), "a 1970-01-01T00:00:00Z: quantile 0.5 is 1.6, but the true value is 2.25"),
         ] {
             let verification = check(&[row]);
             assert_eq!((verification.wrong, verification.differences), (1, vec![told.to_owned()]));

@@ -125,17 +125,18 @@ fn parse_head(received: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
     let invalid = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
     let Some(end) = received.windows(4).position(|four| four == b"\r\n\r\n") else {
         let is_endless = received.len() > HEAD_BYTES_MAX;
-        return if is_endless { Err(invalid("the answer's head has no end")) } else { Ok(None) };
+        return if is_endless { Err(invalid("the response headers are too long")) } else { Ok(None) };
     };
-    let head = std::str::from_utf8(&received[..end]).map_err(|_| invalid("the answer's head is no text"))?;
+    let head =
+        std::str::from_utf8(&received[..end]).map_err(|_| invalid("the response headers are not valid UTF-8"))?;
     let mut lines = head.split("\r\n");
     let status = lines.next().and_then(|line| line.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok());
     let length = lines.find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse().ok())?
     });
-    let status = status.ok_or_else(|| invalid("the answer is not HTTP/1.1"))?;
-    let length = length.ok_or_else(|| invalid("the answer does not tell its length"))?;
+    let status = status.ok_or_else(|| invalid("the response is not HTTP/1.1"))?;
+    let length = length.ok_or_else(|| invalid("the response has no valid Content-Length header"))?;
     Ok(Some((status, end + 4, length)))
 }
 
@@ -147,7 +148,9 @@ pub fn address(url: &str) -> Result<String, String> {
     let is_address = address.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
     match is_address && !url.contains('@') {
         true => Ok(address.to_owned()),
-        false => Err(format!("{:?} is not like http://host:port", hourmark_client::without_secret(url))),
+        false => {
+            Err(format!("invalid server URL {:?}; expected http://host:port", hourmark_client::without_secret(url)))
+        }
     }
 }
 

@@ -14,37 +14,37 @@ const LATE_HOURS_MAX: u64 = 3;
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Load")]
 pub struct Workload {
-    /// Events to send and measure; 10M and 500k are understood
+    /// Number of events, such as 500k or 10M
     #[arg(long, value_name = "NUMBER", default_value = "5M", value_parser = count)]
     pub events: u64,
-    /// Apps
+    /// Number of apps
     #[arg(long, value_name = "NUMBER", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub apps: u32,
-    /// How unequal apps are: app of rank r has a share of r^-EXPONENT; 0 makes them equal
+    /// Zipf exponent: the traffic of the app with rank r is proportional to r^-EXPONENT; 0 gives all apps equal traffic
     #[arg(long, value_name = "EXPONENT", default_value_t = 1.1, value_parser = not_negative)]
     pub zipf: f64,
-    /// Hours that the events spread over
+    /// Number of hours that the timestamps cover
     #[arg(long, value_name = "NUMBER", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub hours: u32,
-    /// The first of these hours, UTC [default: the last one is the previous hour]
+    /// First hour of the timestamps, in UTC [default: --hours before the current hour]
     #[arg(long, value_name = "YYYY-MM-DDThh", value_parser = hour)]
     pub first_hour: Option<Hour>,
-    /// Median of the response times in ms
+    /// Median response time in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 20.0, value_parser = positive)]
     pub median_ms: f64,
-    /// Spread of the response times: deviation of their logarithm (they are lognormal, in steps of 0.01 ms)
+    /// Standard deviation of the logarithm of the response times, which are log-normal in steps of 0.01 ms
     #[arg(long, value_name = "SIGMA", default_value_t = 1.0, value_parser = not_negative)]
     pub sigma: f64,
-    /// Share of events that come up to three hours late
-    #[arg(long, value_name = "SHARE", default_value_t = 0.001, value_parser = share)]
+    /// Fraction of events that arrive up to three hours late
+    #[arg(long, value_name = "FRACTION", default_value_t = 0.001, value_parser = share)]
     pub late: f64,
-    /// Send the events of all hours mixed instead of hour by hour
+    /// Send the events in random order instead of hour by hour
     #[arg(long)]
     pub shuffle: bool,
-    /// The same seed, the same events (with --prefix and --first-hour: to the byte)
+    /// Random seed. With the same seed, --prefix and --first-hour, the events are identical
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub seed: u64,
-    /// What the apps' names begin with [default: random, so that runs do not add to each other]
+    /// Prefix of the app names [default: random, so that each run has its own apps]
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
 }
@@ -56,17 +56,17 @@ pub fn count(text: &str) -> Result<u64, String> {
         None => text.strip_suffix(['m', 'M']).map_or((text, 1), |digits| (digits, 1_000_000)),
     };
     let number = digits.parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
-    number.filter(|number| *number <= 1_000_000_000).ok_or_else(|| "takes a number up to 1000M, such as 500k".into())
+    number.filter(|number| *number <= 1_000_000_000).ok_or_else(|| "expected a number up to 1000M, such as 500k".into())
 }
 
 /// Parses a number of events a second.
 pub fn rate(text: &str) -> Result<u64, String> {
     let number = count(text).ok().filter(|number| *number > 0);
-    number.ok_or_else(|| "takes a number from 1 to 1000M, such as 500k".into())
+    number.ok_or_else(|| "expected a number from 1 to 1000M, such as 500k".into())
 }
 
 fn hour(text: &str) -> Result<Hour, String> {
-    Hour::parse(text).ok_or_else(|| "takes an hour such as 2026-11-22T20".into())
+    Hour::parse(text).ok_or_else(|| "expected an hour such as 2026-11-22T20".into())
 }
 
 fn number(text: &str, is_allowed: impl Fn(f64) -> bool, what: &str) -> Result<f64, String> {
@@ -74,16 +74,16 @@ fn number(text: &str, is_allowed: impl Fn(f64) -> bool, what: &str) -> Result<f6
 }
 
 fn not_negative(text: &str) -> Result<f64, String> {
-    number(text, |number| (0.0..=100.0).contains(&number), "takes a number from 0 to 100")
+    number(text, |number| (0.0..=100.0).contains(&number), "expected a number from 0 to 100")
 }
 
 fn positive(text: &str) -> Result<f64, String> {
-    number(text, |number| number > 0.0 && number <= 1e9, "takes a number above 0, up to 1e9")
+    number(text, |number| number > 0.0 && number <= 1e9, "expected a number above 0 and at most 1e9")
 }
 
 /// Parses a share between 0 and 1.
 pub fn share(text: &str) -> Result<f64, String> {
-    number(text, |number| (0.0..=1.0).contains(&number), "takes a number from 0 to 1")
+    number(text, |number| (0.0..=1.0).contains(&number), "expected a number from 0 to 1")
 }
 
 /// A generated event.

@@ -7,46 +7,58 @@ use simulation::scenarios::{self, SCENARIOS};
 use simulation::schedule::Plan;
 use std::path::PathBuf;
 
-/// Run clusters in a simulated world
+/// Test simulated clusters under faults
 ///
-/// Runs this program's own nodes with clients on a simulated network, disks and clocks, causes faults, and ends them. All
-/// answers to clients and all steps of the log are checked against the product's guarantees. The seed decides everything:
-/// the same seed gives the same run, byte for byte. Exit code 1: a guarantee was broken; the command that repeats the run is
-/// printed.
+/// Runs Hourmark nodes and clients with a simulated network, disks and clocks, and injects faults. Every response and every
+/// step of the replicated log is checked against Hourmark's guarantees. Runs are deterministic: the same seed gives the same
+/// run, byte for byte.
+///
+/// If an invariant is violated, the exit code is 1 and the output includes the command that reproduces the run.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark simulate --seed 7                                  one run
-  hourmark simulate --runs 200 --jobs 2                       many, each with faults of its own
-  hourmark simulate --list                                    what scenarios there are
+  # Run one seed
+  hourmark simulate --seed 7
+
+  # Run 200 seeds, two at a time
+  hourmark simulate --runs 200 --jobs 2
+
+  # List the scenarios, then run one of them with 20 seeds
+  hourmark simulate --list
   hourmark simulate --scenario pause-leader --seed 1..20
-  hourmark simulate --seed 7 --html run.html                  the run as a picture
-  hourmark simulate --seed 7 --save faults.jsonl              its faults as a file, to be edited
-  hourmark simulate --schedule faults.jsonl --verbose         and run again
-  hourmark simulate --seed 7 --shrink                         as few faults as still fail")]
+
+  # Draw a timeline of a run
+  hourmark simulate --seed 7 --html run.html
+
+  # Save the plan of a run so that you can edit it, then run the plan
+  hourmark simulate --seed 7 --save plan.jsonl
+  hourmark simulate --schedule plan.jsonl --verbose
+
+  # Reduce a failing run to the faults that cause the failure
+  hourmark simulate --seed 7 --shrink")]
 pub struct Arguments {
-    /// The seed of a run; `A..B` runs all seeds from A to B
+    /// Seed of the run, or an inclusive range of seeds such as `1..20`
     #[arg(long, value_name = "N|A..B", default_value = "1")]
     pub(super) seed: Seeds,
-    /// Which kind of run, see --list; `all` runs each of them
+    /// Scenario to run (see --list), or `all` for every scenario
     #[arg(long, value_name = "NAME", default_value = SCENARIOS[0].name, value_parser = scenario, conflicts_with = "schedule")]
     pub(super) scenario: String,
-    /// Run the plan of a file instead; --save writes one
+    /// Run the plan in this file, as written by --save
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "runs"])]
     pub(super) schedule: Option<PathBuf>,
-    /// Number of seeds to run, from --seed on
+    /// Number of consecutive seeds to run, starting at --seed
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) runs: u64,
-    /// Number of runs at the same time [default: one for each core]
+    /// Number of parallel runs [default: one per core]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=256))]
     pub(super) jobs: Option<u64>,
-    /// Number of nodes [default: that of the scenario]
+    /// Number of nodes [default: set by the scenario]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=7))]
     pub(super) nodes: Option<u64>,
     /// List all scenarios, invariants and situations
     #[arg(long)]
     pub(super) list: bool,
-    /// Remove faults as long as the run still fails, and write the rest to a file
+    /// Remove the faults that a failure does not depend on, and write the reduced plan to a file
     #[arg(long, conflicts_with_all = ["html", "trace", "check_determinism"])]
     pub(super) shrink: bool,
     /// Run each seed twice and compare the traces
@@ -55,10 +67,10 @@ pub struct Arguments {
     /// Write the plan of the run, with all faults, to a file
     #[arg(long, value_name = "FILE")]
     pub(super) save: Option<PathBuf>,
-    /// Write a timeline of the run, as an HTML page
+    /// Write a timeline of the run to an HTML file
     #[arg(long, value_name = "FILE")]
     pub(super) html: Option<PathBuf>,
-    /// Write the whole trace of the run to a file
+    /// Write the full trace of the run to a file
     #[arg(long, value_name = "FILE")]
     pub(super) trace: Option<PathBuf>,
     /// Print every step to stderr
@@ -90,5 +102,5 @@ fn scenario(name: &str) -> Result<String, String> {
         return Ok(name.to_owned());
     }
     let known: Vec<_> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
-    Err(format!("there are: all, {}", known.join(", ")))
+    Err(format!("unknown scenario; expected one of: all, {}", known.join(", ")))
 }

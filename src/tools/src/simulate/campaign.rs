@@ -61,7 +61,7 @@ pub async fn run(arguments: &Arguments, plans: Vec<Plan>) -> Outcome {
         bar.suspend(|| show(arguments, &report, &again))?;
         sum.add(report, again);
         bar.inc(1);
-        bar.set_message(format!("{} broken, {} simulated", sum.broken.len(), sum.simulated()));
+        bar.set_message(format!("{} failed, {} simulated", sum.broken.len(), sum.simulated()));
     }
     bar.finish_and_clear();
     sum.finish(arguments, is_campaign)
@@ -75,7 +75,7 @@ fn show(arguments: &Arguments, report: &Report, again: &str) -> Outcome {
     output::print(&in_process::line(report))?;
     if !report.held() {
         tell(format_args!(
-            "{}\n{}\n  to see it again: {again}",
+            "{}\n{}\n  To reproduce: {again}",
             report.last_lines.join("\n"),
             in_process::violation(report)
         ));
@@ -106,12 +106,12 @@ impl Sum {
         if !self.broken.is_empty() {
             let list: Vec<_> =
                 self.broken.iter().map(|(report, again)| format!("  {}: {again}", violated(report))).collect();
-            let message = format!("{} of {} runs are broken:\n{}", self.broken.len(), self.runs, list.join("\n"));
+            let message = format!("{} of {} runs failed:\n{}", self.broken.len(), self.runs, list.join("\n"));
             return Err(Failure::new(Exit::Failed, message));
         }
         let missing = self.missing();
         if is_campaign && !missing.is_empty() {
-            let message = format!("never reached: {}", missing.join(", "));
+            let message = format!("no run reached these required situations: {}", missing.join(", "));
             return Err(Failure::new(Exit::Failed, message));
         }
         Ok(())
@@ -134,7 +134,7 @@ impl Sum {
             format!("  {runs:>6} runs  {}: {}\n", situation.name, situation.about)
         });
         format!(
-            "{} runs, {} broken; {} simulated, {} events acked, {} faults\nSituations:\n{}",
+            "{} runs, {} failed; {} simulated, {} events acknowledged, {} faults\nSituations reached:\n{}",
             self.runs,
             self.broken.len(),
             self.simulated(),

@@ -15,7 +15,7 @@ impl Workspace {
     /// Creates the directory.
     pub fn new() -> Result<Workspace, Failure> {
         let path = std::env::temp_dir().join(format!("hourmark-simulate-{}", std::process::id()));
-        std::fs::create_dir_all(&path).map_err(|error| Failure::io(format!("making {}", path.display()), &error))?;
+        std::fs::create_dir_all(&path).map_err(|error| Failure::io(format!("creating {}", path.display()), &error))?;
         Ok(Workspace(path))
     }
 
@@ -40,7 +40,7 @@ pub async fn run(
     trace: Option<&Path>,
     arguments: &Arguments,
 ) -> Result<Report, Failure> {
-    let failed = |error| Failure::io(format!("running {} {}", plan.scenario, plan.seed), &error);
+    let failed = |error| Failure::io(format!("running scenario {} with seed {}", plan.scenario, plan.seed), &error);
     let schedule = workspace.file(&format!("{name}.jsonl"));
     super::in_process::write(&schedule, &file::write(plan))?;
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -54,8 +54,9 @@ pub async fn run(
     }
     command.stdin(Stdio::null()).kill_on_drop(true);
     let ran = command.output().await.map_err(failed)?;
-    let report = serde_json::from_slice(&ran.stdout)
-        .unwrap_or_else(|_| lost(plan, &format!("the run ended: {}: {}", ran.status, tail(&ran.stderr))));
+    let report = serde_json::from_slice(&ran.stdout).unwrap_or_else(|_| {
+        lost(plan, &format!("the process ended without a report ({}): {}", ran.status, tail(&ran.stderr)))
+    });
     // If this fails, the file is removed with its directory.
     let _ = std::fs::remove_file(&schedule);
     Ok(report)

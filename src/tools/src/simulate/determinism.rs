@@ -21,7 +21,7 @@ pub async fn run(workspace: &Workspace, name: &str, plan: &Plan, arguments: &Arg
     }
     if let Some((record, one, other)) = difference {
         report.violated = Some("deterministic".to_owned());
-        report.detail = format!("record {record} is {one:?} the first time and {other:?} the second");
+        report.detail = format!("record {record} is {one:?} in the first run, but {other:?} in the second");
     }
     Ok(report)
 }

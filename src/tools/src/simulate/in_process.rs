@@ -44,7 +44,7 @@ fn outcome(arguments: &Arguments, plan: &Plan, report: &Report) -> Outcome {
     if report.held() {
         return Ok(());
     }
-    let message = format!("{}\nTo see it again: {}", violation(report), arguments.command_again(plan));
+    let message = format!("{}\nTo reproduce: {}", violation(report), arguments.command_again(plan));
     Err(Failure::new(Exit::Failed, message))
 }
 
@@ -52,19 +52,19 @@ fn outcome(arguments: &Arguments, plan: &Plan, report: &Report) -> Outcome {
 pub fn line(report: &Report) -> String {
     let Report { scenario, seed, trace, records, simulated_s, acked_events, retried, faults, .. } = report;
     let outcome = match &report.violated {
-        None => "held".to_owned(),
-        Some(invariant) => format!("BROKEN {invariant}"),
+        None => "passed".to_owned(),
+        Some(invariant) => format!("FAILED {invariant}"),
     };
     format!(
-        "{scenario} {seed}: {outcome}; {faults} faults, {simulated_s:.1} s simulated, {acked_events} events acked, {retried} \
-         requests sent again, trace {trace} of {records} records\n"
+        "{scenario} seed {seed}: {outcome}; {faults} faults, {simulated_s:.1} s simulated, {acked_events} events \
+         acknowledged, {retried} retries, trace {trace} ({records} records)\n"
     )
 }
 
 /// Describes the violation.
 pub fn violation(report: &Report) -> String {
     let invariant = report.violated.as_deref().unwrap_or("nothing");
-    format!("{} {}: {invariant} does not hold: {}", report.scenario, report.seed, report.detail)
+    format!("{} seed {}: invariant {invariant} is violated: {}", report.scenario, report.seed, report.detail)
 }
 
 /// Writes a file that the user asked for.

@@ -31,12 +31,15 @@ pub fn run(arguments: &Arguments) -> Outcome {
         return list(arguments.output.format());
     }
     if !cfg!(feature = "planted-bugs") && std::env::var_os("HOURMARK_PLANT").is_some() {
-        let what = "HOURMARK_PLANT is set, but this build has no planted bugs: in a checkout, run \
+        let what = "HOURMARK_PLANT is set, but this build has no planted bugs; in a clone of the repository, run \
                     `cargo run --features planted-bugs -- simulate` with the same flags";
         return Err(Failure::new(Exit::Usage, what));
     }
     if arguments.runs > 1 && arguments.seed.is_range() {
-        return Err(Failure::new(Exit::Usage, "--runs counts from one --seed on: give one seed, or the range alone"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "--runs cannot be combined with a range of seeds; remove --runs or pass a single seed",
+        ));
     }
     let plans = plans(arguments)?;
     let single = match &plans[..] {
@@ -44,12 +47,17 @@ pub fn run(arguments: &Arguments) -> Outcome {
         _ => None,
     };
     if single.is_none() && (arguments.html.is_some() || arguments.save.is_some() || arguments.trace.is_some()) {
-        return Err(Failure::new(Exit::Usage, "--html, --save and --trace are for one run: give one --seed"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "--html, --save and --trace require a single run; pass one scenario and one seed",
+        ));
     }
     match single {
         Some(plan) if arguments.shrink => block_on(shrink::run(arguments, plan)),
         Some(plan) if !arguments.check_determinism => in_process::run(arguments, plan),
-        _ if arguments.shrink => Err(Failure::new(Exit::Usage, "--shrink is for one run: give one --seed")),
+        _ if arguments.shrink => {
+            Err(Failure::new(Exit::Usage, "--shrink requires a single run; pass one scenario and one seed"))
+        }
         _ => block_on(campaign::run(arguments, plans)),
     }
 }
@@ -70,7 +78,7 @@ fn plans(arguments: &Arguments) -> Result<Vec<Plan>, Failure> {
             if plans.len() > RUNS_MAX {
                 return Err(Failure::new(
                     Exit::Usage,
-                    format!("one campaign has {RUNS_MAX} runs at most: give fewer seeds"),
+                    format!("a campaign is limited to {RUNS_MAX} runs; pass fewer seeds"),
                 ));
             }
         }

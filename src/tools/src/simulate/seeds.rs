@@ -26,11 +26,13 @@ impl FromStr for Seeds {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Seeds, String> {
-        let number = |text: &str| text.parse::<u64>().map_err(|_| format!("{text:?} is no seed: a whole number"));
+        let number = |text: &str| {
+            text.parse::<u64>().map_err(|_| format!("invalid seed {text:?}; expected a non-negative integer"))
+        };
         let Some((first, last)) = text.split_once("..") else { return Ok(Seeds { first: number(text)?, last: None }) };
         let (first, last) = (number(first)?, number(last.trim_start_matches('='))?);
         if first > last {
-            return Err(format!("{first} comes after {last}"));
+            return Err(format!("the first seed ({first}) is greater than the last ({last})"));
         }
         Ok(Seeds { first, last: Some(last) })
     }
@@ -46,7 +48,7 @@ mod tests {
         assert_eq!(all("7", 1), Ok(vec![7]));
         assert_eq!(all("7", 3), Ok(vec![7, 8, 9]));
         assert_eq!(all("3..5", 1), Ok(vec![3, 4, 5]));
-        assert_eq!(all("5..3", 1), Err("5 comes after 3".to_owned()));
+        assert_eq!(all("5..3", 1), Err("the first seed (5) is greater than the last (3)".to_owned()));
         assert!(all("x", 1).is_err());
     }
 }

@@ -15,7 +15,7 @@ pub async fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
     let workspace = Workspace::new()?;
     let first = child_process::run(&workspace, "first", plan, None, arguments).await?;
     let Some(kind) = kind(&first) else {
-        return output::print(&format!("{}nothing to shrink: everything held\n", in_process::line(&first)));
+        return output::print(&format!("{}nothing to shrink: the run passed\n", in_process::line(&first)));
     };
     tell(in_process::violation(&first));
     let mut shrinking = simulation::Shrinking::new(plan);
@@ -26,7 +26,7 @@ pub async fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
             "{} faults, {} ms of load: {}",
             candidate.steps.len(),
             candidate.load_ms,
-            if still_fails { "still fails" } else { "holds" }
+            if still_fails { "still fails" } else { "does not reproduce the failure" }
         ));
         shrinking.learn(candidate, still_fails);
     }
@@ -35,7 +35,7 @@ pub async fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
         arguments.save.clone().unwrap_or_else(|| PathBuf::from(format!("{}-{}.jsonl", plan.scenario, plan.seed)));
     in_process::write(&path, &file::write(smallest))?;
     output::print(&format!(
-        "{} of {} faults are left:\n{}",
+        "{} of {} faults remain:\n{}",
         smallest.steps.len(),
         plan.steps.len(),
         file::write(smallest)
@@ -43,7 +43,7 @@ pub async fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
     let again = format!("hourmark simulate --schedule {} --verbose", quoted(&path.display().to_string()));
     Err(Failure::new(
         Exit::Failed,
-        format!("{} does not hold\nTo see it again: {again}", first.violated.unwrap_or_default()),
+        format!("invariant {} is violated\nTo reproduce: {again}", first.violated.unwrap_or_default()),
     ))
 }
 
