@@ -50,25 +50,26 @@ def skip_pause(page: Page) -> None:
 
 def a_new_user_finds_what_got_slower_in_an_old_file(page: Page, url: str) -> None:
     page.goto(f"{url}/#tz=Europe/Paris")
-    expect(page.locator(".message")).to_contain_text(f"hourmark send events.ndjson --server {url}")
+    expect(page.locator(".message pre")).to_contain_text(f"curl -sS '{url}/v1/events'")
+    expect(page.locator(".message")).to_contain_text(f"hourmark send --server {url}")
     send(url, two_weeks(LONG_AGO))
     skip_pause(page)
-    click(page, "Show the latest: 7 days up to Mon 10 Mar 2025")
+    click(page, "Go to the latest data (Mon 10 Mar 2025, 13:00)")
     expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
     expect(page.locator(".coverage")).to_contain_text("Mon 3 Mar 2025, 14:00 – Mon 10 Mar 2025, 14:00 · Europe/Paris")
-    click(page, "Which got slower this week?")
+    click(page, "Which apps got slower this week?")
     expect(page.get_by_role("heading", name="1 of 3 apps got slower")).to_be_visible()
     expect(page.locator("tbody td")).to_have_text(["↑3× slower", "100 ms", "300 ms", "", "40", "40"])
     click(page, "Faster")
     expect(names(page)).to_have_text(["cart"])
     click(page, "24h")
-    expect(page.get_by_role("heading", name="Nothing to compare with")).to_be_visible()
+    expect(page.get_by_role("heading", name="No earlier data to compare")).to_be_visible()
 
 
 def ranges_are_those_of_the_zone(page: Page, url: str) -> None:
     page.goto(f"{url}/#range=24h&tz=Europe/Paris")
     # Clocks in Paris went forward on that day.
-    page.get_by_label("Last day").fill("2025-03-30")
+    page.get_by_label("End date").fill("2025-03-30")
     expect(page.locator(".coverage")).to_contain_text("Sat 29 Mar 2025, 23:00 – Mon 31 Mar 2025, 00:00")
     click(page, "Europe/Paris")
     expect(page.locator(".coverage")).to_contain_text("Sun 30 Mar 2025, 07:00 – Mon 31 Mar 2025, 07:00 · Asia/Tokyo")
@@ -76,7 +77,7 @@ def ranges_are_those_of_the_zone(page: Page, url: str) -> None:
     click(page, "Earlier")
     expect(page.locator(".coverage")).to_contain_text("Fri 28 Mar 2025, 22:00 – Sat 29 Mar 2025, 22:00 · UTC")
     page.goto(f"{url}/#until=2025-03-10T12:20:00Z&tz=Asia/Kolkata")
-    expect(page.locator(".coverage")).to_contain_text("Mon 10 Mar 2025, 17:30 – 18:30 · Asia/Kolkata · in whole hours")
+    expect(page.locator(".coverage")).to_contain_text("Mon 10 Mar 2025, 17:30 – 18:30 · Asia/Kolkata · rounded to whole hours")
 
 
 def apps_are_sorted_and_searched_and_links_keep_that(page: Page, url: str) -> None:
@@ -95,13 +96,13 @@ def apps_are_sorted_and_searched_and_links_keep_that(page: Page, url: str) -> No
     page.go_back()
     expect(page.get_by_role("searchbox")).to_have_value("")
     page.go_forward()
-    click(page, "Switch to dark")
+    click(page, "Switch to dark theme")
     page.reload()
     expect(names(page)).to_have_text(["search", "checkout"])
     expect(page.locator("html")).to_have_css("color-scheme", "dark")
     page.get_by_role("searchbox").fill("nobody")
     click(page, "Show all apps")
-    page.get_by_label("Least number of events").select_option("30")
+    page.get_by_label("Minimum number of events").select_option("30")
     expect(names(page)).to_have_text(["cart", "search", "checkout"])
 
 
@@ -127,7 +128,7 @@ def an_app_of_one_event_and_any_name_is_live(page: Page, url: str) -> None:
     click(page, "Mon 10 Mar 2025")
     expect(page.locator("tbody th")).to_have_text(["Mon 10 Mar 2025, 13:00 – 14:00"])
     page.goto(f"{url}/#app=check")
-    expect(page.get_by_role("heading", name="There is no such app")).to_be_visible()
+    expect(page.get_by_role("heading", name="App not found")).to_be_visible()
 
 
 def long_lists_grow_and_all_views_fit_a_phone(page: Page, url: str) -> None:
@@ -157,7 +158,7 @@ def numbers_beside_old_nodes_are_called_this_nodes_own(page: Page, url: str) -> 
     page.route(confirmed, lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "not all nodes can answer this"}))
     page.goto(url)
     expect(names(page).first).to_be_visible()
-    expect(page.get_by_role("status")).to_contain_text("These numbers are this node's own")
+    expect(page.get_by_role("status")).to_contain_text("Up-to-date results are unavailable. Showing this node's local data")
     page.unroute(confirmed)
     expect(page.get_by_role("status")).to_be_empty()
 
@@ -171,7 +172,7 @@ def refusal_of(url: str, headers: dict[str, str]) -> tuple[int, Message, bytes]:
 
 
 def sign_in(page: Page, key: str) -> None:
-    page.get_by_label("Key", exact=True).fill(key)
+    page.get_by_label("API key", exact=True).fill(key)
     page.keyboard.press("Enter")
 
 
@@ -196,17 +197,17 @@ def a_closed_cluster_asks_for_a_key(page: Page, url: str) -> None:
     expect(names(page)).to_have_text(["cart"])
     click(page, "Cluster")
     page.reload()
-    expect(page.get_by_role("heading", name="This key does not show the cluster")).to_be_visible()
+    expect(page.get_by_role("heading", name="This API key cannot view the cluster")).to_be_visible()
     assert page.evaluate("localStorage.length") == 0 and tenant not in page.url
     page.get_by_role("button", name="Sign out").click()
-    page.get_by_label("Remember it on this device").check()
+    page.get_by_label("Remember the key on this device").check()
     sign_in(page, reader)
-    expect(page.get_by_text("Only an admin key")).to_be_visible()
+    expect(page.get_by_text("Viewing quarantined entries requires an admin key")).to_be_visible()
     assert page.evaluate("localStorage.length") == 1
     hourmark(url, "key", "remove", "reader", "--key", admin)
     skip_pause(page)
     sign_in(page, admin)
-    expect(page.get_by_text("No entry of this node's logs was set aside")).to_be_visible()
+    expect(page.get_by_text("This node has no quarantined log entries")).to_be_visible()
     assert page.evaluate("localStorage.length") == 0
 
 
@@ -215,18 +216,19 @@ def failures_are_shown_and_numbers_stay(page: Page, nodes: harness.Cluster) -> N
     send(first.url, two_weeks(now()))
     page.goto(f"{first.url}/#view=cluster")
     expect(tile(page, "Nodes up")).to_have_text("3 of 3")
+    expect(page.locator(".health")).to_have_text("Cluster healthy")
     third.kill()
     expect(tile(page, "Nodes up")).to_have_text("2 of 3")
     expect(page.get_by_role("table", name="Nodes").get_by_role("row", name="node-3")).to_contain_text("down")
     second.process.send_signal(signal.SIGSTOP)
     click(page, "Apps")
-    expect(page.get_by_role("status")).to_contain_text("These numbers are this node's own")
+    expect(page.get_by_role("status")).to_contain_text("2 of 3 nodes are down: new events are not accepted. Showing this node's local data")
     expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
     second.process.send_signal(signal.SIGCONT)
     expect(page.get_by_role("status")).to_be_empty()
     first.kill()
     skip_pause(page)
-    expect(page.get_by_role("status")).to_contain_text("The node does not answer. These numbers are from")
+    expect(page.get_by_role("status")).to_contain_text("The node is not responding. Showing data from")
     expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
 
 

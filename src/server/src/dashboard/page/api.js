@@ -57,9 +57,9 @@ export async function get(path, question, signal) {
   const response = await fetch(url, { headers, signal: AbortSignal.any(limits) }).catch(() => undefined);
   const body = await response?.json().catch(() => undefined);
   signal?.throwIfAborted();
-  if (!response) throw new Refusal(0, "", "the node does not answer");
+  if (!response) throw new Refusal(0, "", "the node is not responding");
   if (response.ok && body) return body;
-  throw new Refusal(response.status, body?.code ?? "", body?.detail ?? `what answers with status ${response.status} is not the node`);
+  throw new Refusal(response.status, body?.code ?? "", body?.detail ?? `unexpected HTTP ${response.status} response; check your proxy`);
 }
 
 /** A question about response times. @param {string} path @param {Question} question @param {AbortSignal} signal */

@@ -78,7 +78,7 @@ function runningHour(hours) {
     "p.card.running",
     {},
     status(hour ? "good" : "plain", "This hour"),
-    hour ? [h("b", {}, counted(hour.count, "event")), figures] : h("span", {}, "no events so far"),
+    hour ? [h("b", {}, counted(hour.count, "event")), figures] : h("span", {}, "no events yet"),
   );
 }
 
@@ -126,9 +126,9 @@ export async function* appView(place, signal) {
     h(
       "dl.tiles.six",
       {},
-      tile("Events", compact(summary.count), summary.change ? `${compact(summary.change.before.count)} last week` : "none a week before"),
+      tile("Events", compact(summary.count), summary.change ? `${compact(summary.change.before.count)} last week` : "no data last week"),
       FIGURE_NAMES.map(name => figureTile(name, summary, summary.change)),
-      tile("Slowest", time(summary.max_ms), `fastest ${duration(summary.min_ms).join(" ")}`),
+      tile("Max", time(summary.max_ms), `min ${duration(summary.min_ms).join(" ")}`),
     ),
     !place.until && runningHour(hours),
     h("div.tall", {}, card(`Response times, ${RANGES[range].words}`, null, bandChart({ series, earlier, chosen: summary }))),

@@ -36,7 +36,7 @@ export function moreRows(top) {
       h("span", {}, `${whole(shown)} of ${counted(top.app_count, "app")}`),
       shown < ROWS_MAX
         ? h("a", { href: link({ rows: String(Math.min(ROWS_MAX, Math.max(100, 2 * shown))) }) }, "Show more")
-        : h("span", {}, "Search or sort to see the others"),
+        : h("span", {}, "Search or sort to find other apps"),
     )
   );
 }
@@ -85,7 +85,7 @@ function appsTable(place, top) {
   return card(
     counted(top.app_count, "app"),
     [
-      h("a.lead", { href: link({ view: "changes", range: "", by: "", order: "" }) }, "Which got slower this week?"),
+      h("a.lead", { href: link({ view: "changes", range: "", by: "", order: "" }) }, "Which apps got slower this week?"),
       leastEvents(place.min || "1"),
     ],
     table("Apps", heads, rows),
@@ -103,13 +103,13 @@ function totals(place, top, total, series) {
     h(
       "dl.tiles",
       {},
-      tile("Events", compact(total.count), perMinute ? `${compact(perMinute)} a minute` : "less than one a minute"),
+      tile("Events", compact(total.count), perMinute ? `${compact(perMinute)} per minute` : "less than 1 per minute"),
       figureTile("median", total, top.change),
       figureTile("p95", total, top.change),
       figureTile("p99", total, top.change),
     ),
     card(
-      `${place.search ? "These" : "All"} apps together, ${RANGES[curveRange(place)].words}`,
+      `${place.search ? "Matching" : "All"} apps combined, ${RANGES[curveRange(place)].words}`,
       null,
       series ? bandChart({ series, chosen: top }) : h("div.chart.pending", {}),
     ),
@@ -127,7 +127,7 @@ export async function* appsView(place, signal) {
   );
   const words = RANGES[rangeOf(place)].words;
   const title = heading(
-    place.search ? `Apps with “${place.search}”` : `Apps${place.until ? "" : ` in the last ${words}`}`,
+    place.search ? `Apps matching “${place.search}”` : `Apps${place.until ? "" : ` in the last ${words}`}`,
     coverage(top),
     rangeControls(place),
   );

@@ -63,9 +63,9 @@ function changesTable(place, apps, name) {
 function nothingToCompare(place, earlier) {
   return message(
     "clock",
-    "Nothing to compare with",
-    h("p", {}, `There are no events in the earlier range, ${earlier}.`),
-    rangeOf(place) === "7d" && h("a.button", { href: link({ range: "24h" }) }, "Compare the last day with the day before"),
+    "No earlier data to compare",
+    h("p", {}, `There are no events in the previous period (${earlier}).`),
+    rangeOf(place) === "7d" && h("a.button", { href: link({ range: "24h" }) }, "Compare with the previous day instead"),
   );
 }
 
@@ -84,7 +84,7 @@ function changesCard(place, top, name, least, together) {
       ["Faster", { order: "asc" }, isFaster],
     ]),
     segments(
-      "Figure",
+      "Statistic",
       FIGURE_NAMES.map(by => [FIGURES[by].label, { by }, by === name]),
     ),
     leastEvents(least),
@@ -116,7 +116,7 @@ export async function* changesView(place, signal) {
     top = await ask("v1/top", question, signal);
   }
   const title = heading(
-    `What got ${word} ${place.until ? "in that" : compare === "week" ? "this" : "in the last"} ${compare}`,
+    `Apps that got ${word} ${place.until ? "in the selected" : compare === "week" ? "this" : "in the last"} ${compare}`,
     coverage(top),
     rangeControls(place, ["24h", "7d"]),
   );
@@ -131,7 +131,7 @@ export async function* changesView(place, signal) {
     h(
       "span",
       {},
-      `Against ${earlier}. ${figure.label} of ${place.search ? "these" : "all"} apps together: `,
+      `Compared with ${earlier}. ${figure.label} of ${place.search ? "matching" : "all"} apps combined: `,
       time(figure.of(top.change.before)),
       " → ",
       time(figure.of(top.total)),

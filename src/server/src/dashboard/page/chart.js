@@ -167,7 +167,7 @@ function slider(drawing, index, { x }) {
   return {
     role: "slider",
     tabindex: 0,
-    "aria-label": "Response times",
+    "aria-label": "Response time chart",
     "aria-valuemin": 0,
     "aria-valuemax": points.length - 1,
     "aria-valuenow": index,

@@ -19,9 +19,10 @@ export function healthOf({ nodes, partitions }) {
   const dead = nodes.filter(node => !node.alive);
   const leaderless = partitions.filter(partition => partition.leader === null).length;
   const behind = partitions.filter(partition => partition.replicas.length < partition.voters.length + partition.learners.length).length;
-  if (leaderless) return { tone: "bad", text: `${counted(leaderless, "partition")} without a leader` };
-  if (dead.length) return { tone: "warn", text: dead.length === 1 ? `${dead[0].name} is down` : `${dead.length} nodes are down` };
-  return behind ? { tone: "warn", text: `${counted(behind, "partition")} catching up` } : { tone: "good", text: "Healthy" };
+  const down = dead.length === 1 ? `${dead[0].name} is down` : `${dead.length} of ${nodes.length} nodes are down`;
+  if (leaderless) return { tone: "bad", text: dead.length ? down : `${counted(leaderless, "partition")} without a leader` };
+  if (dead.length) return { tone: "warn", text: down };
+  return behind ? { tone: "warn", text: `${counted(behind, "partition")} catching up` } : { tone: "good", text: "Cluster healthy" };
 }
 
 /** @param {ClusterAnswer} cluster */
@@ -34,15 +35,15 @@ function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, setti
     tile(
       "Nodes up",
       outOf(nodes.filter(node => node.alive).length, nodes.length),
-      `${counted(Math.min(settings.replication_factor, nodes.length), "replica")} of each partition`,
+      `${counted(Math.min(settings.replication_factor, nodes.length), "replica")} per partition`,
     ),
     tile(
       "Partitions with a leader",
       outOf(partitions.filter(partition => partition.leader !== null).length, partitions.length),
-      "only those take events",
+      "required to accept events",
     ),
-    tile("Lag", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "not yet in stored rollups"),
-    tile("Disk", disk === null ? "–" : amount(bytes(disk)), `on ${nodes.find(node => node.id === node_id)?.name ?? "this node"}`),
+    tile("Lag", lags.length ? amount([compact(lags.reduce((sum, lag) => sum + lag)), "events"]) : "–", "not yet flushed to rollups"),
+    tile("Disk usage", disk === null ? "–" : amount(bytes(disk)), `on ${nodes.find(node => node.id === node_id)?.name ?? "this node"}`),
   );
 }
 
@@ -53,7 +54,7 @@ function nodesCard({ nodes, node_id, partitions }) {
     head("State", "text"),
     head("Address", "text.wide"),
     head("Version", "text.wide"),
-    head("Leads"),
+    head("Leaders"),
     head("Replicas", "number.wide"),
   ];
   return card(
@@ -86,13 +87,13 @@ function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
   const chip = (/** @type {string} */ tone, /** @type {string} */ role) =>
     h(`span.chip.${tone}`, {}, h("bdi", {}, name), role && ` ${role}`);
   if (!alive) return chip("bad", "down");
-  if (id === leader) return chip("leader", "leads");
+  if (id === leader) return chip("leader", "leader");
   return replicas.includes(id) ? chip("plain", "") : chip("warn", "behind");
 }
 
 /** @param {ClusterAnswer} cluster */
 function partitionsCard({ nodes, partitions }) {
-  const heads = [head("Partition", "text"), head("Replicas", "text"), head("Lag"), head("Log", "number.wide")];
+  const heads = [head("Partition", "text"), head("Replicas", "text"), head("Lag"), head("Log size", "number.wide")];
   return card(
     "Partitions",
     null,
@@ -124,9 +125,9 @@ function partitionsCard({ nodes, partitions }) {
 
 /** @param {QuarantineAnswer | undefined} quarantine none for a key that may not read it */
 function quarantineCard(quarantine) {
-  if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Only an admin key for all apps shows the quarantine."));
+  if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Viewing quarantined entries requires an admin key for all apps."));
   if (!quarantine.entries.length)
-    return card("Quarantine", status("good", "empty"), h("p.remark", {}, "No entry of this node's logs was set aside."));
+    return card("Quarantine", status("good", "empty"), h("p.remark", {}, "This node has no quarantined log entries."));
   const heads = [head("Partition", "text"), head("Offset"), head("Events"), head("Reason", "text")];
   const rows = quarantine.entries.map(entry =>
     h(
@@ -145,14 +146,14 @@ function quarantineCard(quarantine) {
 /** @param {ClusterAnswer} cluster */
 function protectionCard({ security }) {
   const state = (/** @type {boolean} */ isOn, /** @type {string} */ what) =>
-    status(isOn ? "good" : "plain", `${what} ${isOn ? "on" : "off"}`);
+    status(isOn ? "good" : "plain", `${what} ${isOn ? "enabled" : "disabled"}`);
   return card(
-    "Protection",
+    "Security",
     null,
     h(
       "p.remark.states",
       {},
-      state(security.needs_key, "Keys"),
+      state(security.needs_key, "Authentication"),
       state(security.https, "HTTPS"),
       state(security.nodes_encrypted, "TLS between nodes"),
     ),
@@ -166,7 +167,7 @@ export async function* clusterView(_place, signal) {
   if (!cluster)
     return yield [
       heading("Cluster", null),
-      message("lock", "This key does not show the cluster", h("p", {}, "That takes one that can read all apps.")),
+      message("lock", "This API key cannot view the cluster", h("p", {}, "Sign in with a key that has read permission for all apps.")),
     ];
   const { tone, text } = healthOf(cluster);
   yield [

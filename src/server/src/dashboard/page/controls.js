@@ -26,14 +26,14 @@ export function rangeControls(place, ranges = Object.keys(RANGES)) {
   };
   return [
     segments(
-      "Length of the range",
+      "Time range",
       ranges.map(range => [range, { range }, range === chosen]),
     ),
     h(
       "div.segments.steps",
-      { role: "group", "aria-label": "End of the range" },
+      { role: "group", "aria-label": "End of the time range" },
       h("a", { href: step(-1), "aria-label": "Earlier", title: "Earlier" }, icon("earlier")),
-      h("input", { type: "date", "aria-label": "Last day", min: "1970-01-02", max: "2261-12-31", value: isoDate(end - 1), onchange: pick }),
+      h("input", { type: "date", "aria-label": "End date", min: "1970-01-02", max: "2261-12-31", value: isoDate(end - 1), onchange: pick }),
       h(
         "a",
         {

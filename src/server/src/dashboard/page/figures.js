@@ -37,9 +37,9 @@ export function toneOf({ ratio, direction }) {
 
 /** @param {Change | undefined} change */
 export function changeBadge(change) {
-  if (!change) return h("span.change.absent", { title: "No events in the earlier range" }, "–");
+  if (!change) return h("span.change.absent", { title: "No events in the previous period" }, "–");
   if (change.direction === "within_bounds") {
-    return h("span.change.plain", { title: "The difference is within the bounds of the estimates" }, "same");
+    return h("span.change.plain", { title: "The difference is within the error bounds of the estimates" }, "same");
   }
   const [arrow, word] = change.direction === "higher" ? ["↑", "slower"] : ["↓", "faster"];
   return h(

@@ -20,10 +20,10 @@ function tools(place) {
   const theme = isDark ? "light" : "dark";
   const named = (/** @type {string} */ name) => ({ "aria-label": name, title: name });
   return [
-    h("a.tool", { href: link({ theme }), ...named(`Switch to ${theme}`) }, icon("theme")),
+    h("a.tool", { href: link({ theme }), ...named(`Switch to ${theme} theme`) }, icon("theme")),
     h(
       "a.tool.wide",
-      { href: link({ wall: place.wall ? "" : "on" }), ...named(place.wall ? "Leave the wall view" : "Wall view") },
+      { href: link({ wall: place.wall ? "" : "on" }), ...named(place.wall ? "Exit wall display" : "Wall display") },
       icon("wall"),
     ),
     session.key && h("button.tool", { onclick: signOut, ...named("Sign out") }, icon("leave")),
@@ -51,10 +51,16 @@ export function drawFrame(place, cluster) {
   ]);
 }
 
-/** @param {string} trouble why what is shown is not new, if it is not */
-export function drawNotices(trouble) {
-  const local =
-    session.isLocal && "The cluster gives no confirmed answer. These numbers are this node's own and may lack the latest events.";
+/** Describes why queries fall back to this node's data, and how writes are affected. @param {ClusterAnswer | undefined} cluster */
+function outageText(cluster) {
+  if (!cluster?.partitions.some(partition => partition.leader === null)) return "Up-to-date results are unavailable";
+  const isTotal = cluster.partitions.every(partition => partition.leader === null);
+  return `${healthOf(cluster).text}: new events ${isTotal ? "" : "for some apps "}are not accepted`;
+}
+
+/** @param {string} trouble why what is shown is not new, if it is not @param {ClusterAnswer} [cluster] */
+export function drawNotices(trouble, cluster) {
+  const local = session.isLocal && `${outageText(cluster)}. Showing this node's local data, which may be missing the latest events.`;
   const text = trouble || local;
   fill(byId("notices"), text && h(`p.notice.${trouble ? "bad" : "warn"}`, {}, icon("alert"), text));
 }

@@ -19,17 +19,17 @@ export function loginForm(refusal, retry) {
     {},
     message(
       "lock",
-      "This cluster needs a key",
+      "This cluster requires an API key",
       h(
         "form",
         { onsubmit: submit },
-        h("label", { for: "key" }, "Key"),
+        h("label", { for: "key" }, "API key"),
         h("input.control", field),
         h("p.refusal", { role: "alert" }, session.key && refusal),
-        h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember it on this device"),
+        h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember the key on this device"),
         h("button.button", {}, "Sign in"),
       ),
-      h("p", {}, "An admin makes one with ", h("code", {}, "hourmark key create NAME --can read")),
+      h("p", {}, "An administrator can create a key with ", h("code", {}, "hourmark key create NAME --can read")),
     ),
   );
 }

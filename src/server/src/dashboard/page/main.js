@@ -61,20 +61,20 @@ function askForKey(refusal) {
 
 /** @param {string} detail */
 function sentence(detail) {
-  return `${detail.charAt(0).toUpperCase()}${detail.slice(1)}.`;
+  return `${detail.charAt(0).toUpperCase()}${detail.slice(1)}${/[.?!]$/.test(detail) ? "" : "."}`;
 }
 
 /** @param {Refusal} refusal */
 function showTrouble(refusal) {
   const isTransient = refusal.status === 0 || refusal.status >= 500;
   if (isTransient && drawn?.address === location.hash) {
-    return drawNotices(`${sentence(refusal.message)} These numbers are from ${moment(drawn.at)}.`);
+    return drawNotices(`${sentence(refusal.message)} Showing data from ${moment(drawn.at)}.`);
   }
   drawn = undefined;
   drawNotices("");
-  const title = refusal.code === "not_ready" ? "The node is starting" : isTransient ? "No answer" : "This cannot be shown";
+  const title = refusal.code === "not_ready" ? "The node is starting" : isTransient ? "Data unavailable" : "Cannot show this view";
   const way = isTransient
-    ? h("p", {}, "This page keeps trying.")
+    ? h("p", {}, "The dashboard will retry automatically.")
     : h("a.button", { href: link({ app: "", search: "", until: "" }) }, "Show all apps");
   show(message("alert", title, h("p", {}, sentence(refusal.message)), way), "trouble");
 }
@@ -117,7 +117,7 @@ async function refresh() {
   try {
     for await (const children of viewOf(place)(place, signal)) {
       show(children, `${place.view}/${place.app}`);
-      drawNotices("");
+      drawNotices("", knownCluster);
       drawn = { address: location.hash, at: Date.now() };
     }
     pause = pauseAfter(performance.now() - began);

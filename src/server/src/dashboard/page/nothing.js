@@ -2,7 +2,7 @@
 
 import { ask, server, session } from "./api.js";
 import { h } from "./dom.js";
-import { dayName, moment } from "./format.js";
+import { moment } from "./format.js";
 import { message } from "./parts.js";
 import { HOUR, RANGES, iso, link, rangeOf } from "./place.js";
 
@@ -32,14 +32,15 @@ async function extent(place, signal) {
 function firstSteps() {
   const address = server().href.replace(/\/$/, "");
   const event = JSON.stringify({ app_id: "checkout", timestamp: `${iso(Date.now()).slice(0, 13)}:00:00Z`, response_time_ms: 12.75 });
+  const authorization = session.key ? ['-H "Authorization: Bearer $HOURMARK_KEY"'] : [];
+  const command = [`curl -sS '${address}/v1/events'`, "-H 'Content-Type: application/x-ndjson'", ...authorization, `-d '${event}'`];
   return message(
     "pulse",
     "No events yet",
-    h("p", {}, session.key ? "None of the apps that this key may read has any. " : "", "Send some, and they show up here within seconds."),
-    h("h3", {}, "A file: NDJSON, CSV, Parquet or an access log"),
-    h("pre", {}, `hourmark send events.ndjson --server ${address}`),
-    h("h3", {}, "One event"),
-    h("pre", {}, `echo '${event}' |\n  hourmark send --server ${address}`),
+    h("p", {}, session.key && "The apps that this API key can read have no events. ", "New events appear here within seconds."),
+    h("h3", {}, "Send a test event", session.key && " (first set HOURMARK_KEY to an API key that can write to the app “checkout”)"),
+    h("pre", {}, command.join(" \\\n  ")),
+    h("p", {}, "To import an NDJSON, CSV, Parquet or access log file, pass it to ", h("code", {}, `hourmark send --server ${address}`)),
   );
 }
 
@@ -48,21 +49,21 @@ export async function nothingHere(place, signal) {
   const found = await extent(place, signal);
   const everything = h("a.button", { href: link({ app: "", search: "" }) }, "Show all apps");
   if (!found.to) {
-    if (place.app) return message("search", "There is no such app", h("p", {}, "It has no events, or they were erased."), everything);
+    if (place.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), everything);
     if (!place.search) return firstSteps();
-    return message("search", `No app ${found.isComplete ? "" : "of this range "}has “${place.search}” in its name`, everything);
+    return message("search", `No apps ${found.isComplete ? "" : "in this time range "}match “${place.search}”`, everything);
   }
   const isRunning = Math.ceil(Date.now() / HOUR) * HOUR === found.to;
   const isChanges = place.view === "changes" && !place.app;
   const range = isChanges ? rangeOf(place) : (["1h", "24h"].find(name => RANGES[name].ms >= found.to - found.from) ?? "7d");
   return message(
     "clock",
-    `No events in ${place.until ? "this range" : `the last ${RANGES[rangeOf(place)].words}`}`,
-    h("p", {}, `There are events from ${moment(found.from)} to ${moment(found.to)}.`),
+    `No events in ${place.until ? "this time range" : `the last ${RANGES[rangeOf(place)].words}`}`,
+    h("p", {}, `Data is available from ${moment(found.from)} to ${moment(found.to)}.`),
     h(
       "a.button",
       { href: link({ range, until: isRunning ? "" : iso(found.to) }) },
-      `Show the latest: ${RANGES[range].words} up to ${dayName(found.to - 1)}`,
+      `Go to the latest data (${moment(found.to - HOUR)})`,
     ),
   );
 }

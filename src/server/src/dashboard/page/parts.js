@@ -36,7 +36,7 @@ export function tile(label, value, note) {
 /** @param {FigureName} name @param {Numbers} numbers @param {Comparison | undefined} change against a week before */
 export function figureTile(name, numbers, change) {
   const figure = FIGURES[name];
-  const note = change ? [changeBadge(figure.change(change)), h("span", {}, "vs. last week")] : "none a week before";
+  const note = change ? [changeBadge(figure.change(change)), h("span", {}, "vs. last week")] : "no data last week";
   return tile(figure.label, time(figure.of(numbers)), note);
 }
 
@@ -84,7 +84,7 @@ export function leastEvents(chosen) {
   const counts = [...new Set(["1", "30", "100", "1000", chosen])];
   return h(
     "select.control",
-    { "aria-label": "Least number of events", onchange: event => go({ min: event.target.value }) },
+    { "aria-label": "Minimum number of events", onchange: event => go({ min: event.target.value }) },
     counts.map(count => h("option", { value: count, selected: count === chosen }, count === "1" ? "Any count" : `≥ ${count} events`)),
   );
 }
@@ -93,14 +93,14 @@ export function leastEvents(chosen) {
 export function coverage(answer) {
   const isRunning = Date.parse(answer.to) > Date.now();
   const other = zone() === localZone ? "UTC" : localZone;
-  const windows = answer.cut?.window === "15m" ? "quarters of an hour" : "hours";
+  const windows = answer.cut?.window === "15m" ? "15 minutes" : "whole hours";
   return h(
     "p.coverage",
     {},
     isRunning ? `${moment(Date.parse(answer.from))} – now` : span(answer),
     " · ",
     other === zone() ? other : h("a", { href: link({ tz: other === localZone ? "" : other }), title: `Show times in ${other}` }, zone()),
-    answer.cut && h("span", { title: `Asked for: ${span(answer.cut.asked)}` }, ` · in whole ${windows}`),
+    answer.cut && h("span", { title: `Requested range: ${span(answer.cut.asked)}` }, ` · rounded to ${windows}`),
   );
 }
 
