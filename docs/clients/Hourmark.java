@@ -14,7 +14,7 @@ import java.util.regex.Pattern;
 
 /** A thread-safe Hourmark client for Java 17. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines. */
 public final class Hourmark implements Closeable, Flushable {
-    /** An answer that refuses some or all lines of the body. They are not sent again. */
+    /** A response that rejects some or all lines of the request body. Rejected lines are not retried. */
     public record Refusal(int status, String answer, String body) {}
 
     private record Identity(String producer, long sequence) {}
@@ -25,7 +25,7 @@ public final class Hourmark implements Closeable, Flushable {
     private static final int ATTEMPT_SECONDS = 10;
     private static final Pattern REJECTED = Pattern.compile("\"rejected\"\\s*:\\s*(\\d+)");
     private static final SecureRandom RANDOM = new SecureRandom();
-    private static final HttpClient HTTP = // follows no redirects
+    private static final HttpClient HTTP = // does not follow redirects
             HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(Duration.ofSeconds(ATTEMPT_SECONDS)).build();
 
     private final List<URI> urls = new ArrayList<>();
@@ -48,7 +48,7 @@ public final class Hourmark implements Closeable, Flushable {
         this.retryFor = retryFor;
     }
 
-    /** Refuses NaN and infinity. After an IOException, which is flush()'s, the event is kept: do not record it again. */
+    /** Rejects NaN and infinity. An IOException means that a flush failed. The event is kept, so do not record it again. */
     public synchronized void record(String app, Instant time, double ms) throws IOException {
         if (!Double.isFinite(ms)) throw new IllegalArgumentException("expected a finite value, got " + ms);
         var line = new StringBuilder("{\"app_id\":\"");
@@ -60,7 +60,7 @@ public final class Hourmark implements Closeable, Flushable {
         if (lines.size() >= BATCH_EVENTS) flush();
     }
 
-    /** Sends all recorded events. After an IOException the rest is kept for the next flush. */
+    /** Sends all recorded events. After an IOException, the unsent events are kept for the next flush. */
     @Override
     public synchronized void flush() throws IOException {
         try {
@@ -98,7 +98,7 @@ public final class Hourmark implements Closeable, Flushable {
             long waitMs = RANDOM.nextLong(backOffMs / 2, backOffMs);
             var attempt = HTTP.sendAsync(request.uri(urls.get(0)).build(), HttpResponse.BodyHandlers.ofString());
             try {
-                var response = attempt.get(ATTEMPT_SECONDS, TimeUnit.SECONDS); // unlike a request's timeout, this covers the body
+                var response = attempt.get(ATTEMPT_SECONDS, TimeUnit.SECONDS); // unlike a request timeout, this includes the body
                 int status = response.statusCode();
                 var rejected = REJECTED.matcher(response.body());
                 boolean unknown = status == 200 ? !rejected.find()
@@ -122,10 +122,11 @@ public final class Hourmark implements Closeable, Flushable {
         throw new IOException("batch kept for the next flush: " + failure);
     }
 
-    // The state file grows by a random byte for each batch: its first 16 bytes are the producer, its length is the sequence.
-    // The server remembers a producer for a day and has room for only so many, so a new id at each start would let a crash loop fill
-    // that room. It refuses sequences below the newest 4,096, so they cannot be random or come from a clock. A length only grows,
-    // whenever the process dies. If it grew by exactly one, that byte is ours: processes that share the file need no lock.
+    // Each batch appends one random byte to the state file. The first 16 bytes are the producer ID, and the file length is the
+    // sequence number. The ID must survive restarts: the server remembers a limited number of producers for a day each, so a crash loop
+    // with a new ID at every start could reach that limit. The server rejects sequence numbers older than the latest 4,096, so they
+    // cannot be random or come from a clock. The file length never decreases, even after a crash. If the length grew by exactly one,
+    // no other process appended at the same time, so processes can share the file without a lock.
     private Identity nextIdentity() throws IOException {
         try (var out = new FileOutputStream(stateFile.toFile(), true); var in = Files.newInputStream(stateFile)) {
             while (true) {
@@ -149,7 +150,7 @@ public final class Hourmark implements Closeable, Flushable {
             exitCode.set(1);
             System.err.println(message);
         };
-        Consumer<Refusal> onRefused = refusal -> fail.accept("refused: " + refusal.status() + " " + refusal.answer());
+        Consumer<Refusal> onRefused = refusal -> fail.accept("rejected: " + refusal.status() + " " + refusal.answer());
         var retryFor = Duration.ofSeconds(Long.parseLong(System.getenv().getOrDefault("RETRY_SECONDS", "30")));
         var input = new LineNumberReader(new InputStreamReader(System.in, UTF_8));
         var format = Pattern.compile("(.*) (\\S+) (\\S+)", Pattern.DOTALL);

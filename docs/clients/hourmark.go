@@ -1,5 +1,5 @@
 // A Hourmark client for Go 1.20+. As a program: go run hourmark.go STATE_FILE URL... < lines of `app time_ms value_ms`.
-// To use it as a package, change the package's name and drop main.
+// To use it as a package, change the package name and remove main.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 
 const batchEvents = 1000
 
-// ErrKept marks errors after which the events are kept for the next Flush: do not record them again.
+// ErrKept means that the events are kept for the next Flush. Do not record them again.
 var ErrKept = errors.New("batch kept for the next flush")
 
 var httpClient = &http.Client{
@@ -37,18 +37,18 @@ type Client struct {
 	URLs      []string
 	StateFile string
 	RetryFor  time.Duration
-	OnRefused func(status int, answer, body []byte) // hears of events that are not sent again; must not call the client
+	OnRefused func(status int, answer, body []byte) // called for rejected events, which are not retried; must not call the client
 
 	mu        sync.Mutex
 	lines     [][]byte
-	header    http.Header // of the frozen batch
-	body      []byte      // of the frozen batch; nil if there is none
+	header    http.Header // headers of the pending batch
+	body      []byte      // body of the pending batch, or nil if no batch is pending
 	server    int
 	notBefore time.Time
 	failure   error
 }
 
-// Record adds an event, and flushes if the batch is full. It refuses NaN and infinity.
+// Record adds an event, and flushes if the batch is full. It rejects NaN and infinity.
 func (c *Client) Record(app string, at time.Time, ms float64) error {
 	line, err := json.Marshal(map[string]any{"app_id": app, "timestamp": at.UnixMilli(), "response_time_ms": ms})
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Client) Flush() error {
 	return nil
 }
 
-// Close is the last Flush.
+// Close flushes the remaining events.
 func (c *Client) Close() error { return c.Flush() }
 
 func (c *Client) deliver() error {
@@ -136,7 +136,7 @@ func (c *Client) post(url string) (retryAfter time.Duration, err error) {
 		Rejected *int
 		Code     string
 	}
-	_ = json.Unmarshal(answer, &parsed) // a proxy's answer need not be JSON
+	_ = json.Unmarshal(answer, &parsed) // a response from a proxy may not be JSON
 	status := response.StatusCode
 	if status >= 500 || status == 408 || status == 429 || parsed.Code == "incomplete_body" || (status == 200 && parsed.Rejected == nil) {
 		seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
@@ -148,10 +148,11 @@ func (c *Client) post(url string) (retryAfter time.Duration, err error) {
 	return 0, nil
 }
 
-// The state file grows by a random byte for each batch: its first 16 bytes are the producer, its length is the sequence.
-// The server remembers a producer for a day and has room for only so many, so a new id at each start would let a crash loop fill
-// that room. It refuses sequences below the newest 4,096, so they cannot be random or come from a clock. A length only grows,
-// whenever the process dies. If it grew by exactly one, that byte is ours: processes that share the file need no lock.
+// Each batch appends one random byte to the state file. The first 16 bytes are the producer ID, and the file length is the
+// sequence number. The ID must survive restarts: the server remembers a limited number of producers for a day each, so a crash loop
+// with a new ID at every start could reach that limit. The server rejects sequence numbers older than the latest 4,096, so they
+// cannot be random or come from a clock. The file length never decreases, even after a crash. If the length grew by exactly one,
+// no other process appended at the same time, so processes can share the file without a lock.
 func nextIdentity(path string) (http.Header, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o666)
 	if err != nil {
@@ -183,7 +184,7 @@ func main() {
 	exitCode := 0
 	fail := func(format string, args ...any) { exitCode = 1; log.Printf(format, args...) }
 	client := &Client{URLs: os.Args[2:], StateFile: os.Args[1], RetryFor: 30 * time.Second}
-	client.OnRefused = func(status int, answer, _ []byte) { fail("refused: %d %s", status, answer) }
+	client.OnRefused = func(status int, answer, _ []byte) { fail("rejected: %d %s", status, answer) }
 	if seconds, err := strconv.Atoi(os.Getenv("RETRY_SECONDS")); err == nil {
 		client.RetryFor = time.Duration(seconds) * time.Second
 	}

@@ -50,7 +50,7 @@ export class Client {
 
   /** Rejects NaN and Infinity with a RangeError. After any other error, which is flush()'s, the event is kept: do not record it again. */
   async record(app, timeMs, valueMs) {
-    if (!Number.isSafeInteger(timeMs) || !Number.isFinite(valueMs)) throw new RangeError("expected a whole time and a finite value");
+    if (!Number.isSafeInteger(timeMs) || !Number.isFinite(valueMs)) throw new RangeError("expected an integer time and a finite value");
     this.#lines.push(JSON.stringify({ app_id: app, timestamp: timeMs, response_time_ms: valueMs }) + "\n");
     if (this.#lines.length >= BATCH_EVENTS) await this.flush();
   }
@@ -112,7 +112,7 @@ async function main([stateFile, ...urls]) {
   };
   if (!urls.length) return fail("usage: hourmark.mjs STATE_FILE URL... < lines of `app time_ms value_ms`");
   const retryMs = 1000 * (Number(process.env.RETRY_SECONDS) || 30);
-  const client = new Client(urls, stateFile, (status, answer) => fail(`refused: ${status} ${answer}`), retryMs);
+  const client = new Client(urls, stateFile, (status, answer) => fail(`rejected: ${status} ${answer}`), retryMs);
   let number = 0;
   for await (const line of createInterface({ input: process.stdin, crlfDelay: Infinity })) {
     number += 1;

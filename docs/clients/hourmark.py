@@ -108,7 +108,7 @@ def main() -> int:
         print(message, file=sys.stderr)
 
     retry_seconds = int(os.environ.get("RETRY_SECONDS", "30"))
-    client = Client(sys.argv[2:], sys.argv[1], lambda status, answer, _: fail(f"refused: {status} {answer}"), retry_seconds)
+    client = Client(sys.argv[2:], sys.argv[1], lambda status, answer, _: fail(f"rejected: {status} {answer}"), retry_seconds)
     for number, line in enumerate(sys.stdin.buffer, 1):
         try:
             app, time_ms, value_ms = line.decode().rsplit(" ", 2)
