@@ -277,6 +277,10 @@ impl Cluster {
         for replica in &replicas {
             wait_for_successor(replica, deadline).await;
         }
+        // The next start reads this node's name and addresses from the file, before it replays the log.
+        if let Err(error) = self.node.machine.persist_if_behind().await {
+            tracing::warn!(%error, "cannot save the cluster metadata; it will be recovered from the log");
+        }
         self.node.end_tasks();
         if let Err(error) = self.node.incarnations.write(self.node.environment(), true).await {
             tracing::warn!(%error, "what was seen of other nodes was not written");
@@ -322,5 +326,58 @@ async fn wait_for_successor(replica: &Replica, deadline: Instant) {
         let group: GroupId = replica.inner.group.id();
         // This is normal where all nodes stop together, so it is no warning: clients try again.
         tracing::info!(%group, "nobody took over in time; an election will decide");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::command::NodeAddress;
+    use crate::membership::machine::Machine;
+    use cluster_base::StateMachine;
+    use futures::FutureExt;
+    use std::io;
+
+    /// A product whose partitions stay empty, so that any state machine will do.
+    struct Idle(Environment);
+
+    #[async_trait::async_trait]
+    impl Host for Idle {
+        async fn open(&self, _: PartitionId, _: Bytes) -> io::Result<Arc<dyn StateMachine>> {
+            Ok(Arc::new(Machine::new(&self.0, NodeId(1), None)))
+        }
+
+        async fn close(&self, _: PartitionId, _: Bytes) -> io::Result<()> {
+            Ok(())
+        }
+
+        async fn serve(&self, _: PartitionId, request: Bytes) -> Bytes {
+            request
+        }
+    }
+
+    async fn saved_name(environment: &Environment) -> String {
+        let stored = machine::read(environment).await.unwrap().unwrap();
+        stored.state.nodes[&stored.node].address.name.clone()
+    }
+
+    #[tokio::test]
+    async fn shutdown_saves_metadata_that_the_background_task_has_not_written() {
+        let directory = tempfile::tempdir().unwrap();
+        let environment = Environment::system(directory.path()).unwrap();
+        let mut config = Config { cluster_address: "127.0.0.1:0".to_owned(), partitions: 1, ..Config::default() };
+        config.log.segment_bytes = 1 << 20;
+        let cluster = Cluster::start(environment.clone(), config, Arc::new(Idle(environment.clone()))).await.unwrap();
+        // Without the background task, the file stays behind for certain.
+        cluster.node.machine.persist_if_behind().await.unwrap();
+        cluster.node.end_tasks();
+        let renamed = NodeAddress { name: "renamed".to_owned(), ..cluster.node.address.clone() };
+        let rename = Command::UpdateNode { id: cluster.node_id(), node: renamed };
+        assert_eq!(cluster.decide(&rename, Instant::now() + Duration::from_secs(120)).await, Ok(true));
+        assert_eq!(saved_name(&environment).await, "node");
+
+        cluster.shutdown().await;
+        assert_eq!(saved_name(&environment).await, "renamed");
+        assert!(cluster.node.machine.persist_if_behind().now_or_never().is_some(), "nothing is left to write");
     }
 }

@@ -185,12 +185,24 @@ impl Machine {
     /// after an error: nothing is forgotten.
     pub async fn persist_next(&self) -> io::Result<()> {
         loop {
-            let stored = self.stored();
-            if let Some(stored) = stored.filter(|stored| self.held().durable != durable_of(stored)) {
+            if let Some(stored) = self.unsaved() {
                 return self.persist(&stored).await;
             }
             self.changed.notified().await;
         }
+    }
+
+    /// Writes the current state if the file is behind. Otherwise returns without yielding.
+    pub async fn persist_if_behind(&self) -> io::Result<()> {
+        match self.unsaved() {
+            Some(stored) => self.persist(&stored).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The current state, if the file does not hold it yet.
+    fn unsaved(&self) -> Option<Stored> {
+        self.stored().filter(|stored| self.held().durable != durable_of(stored))
     }
 
     /// What is applied now; `None` before the first entry.
