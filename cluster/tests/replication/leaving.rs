@@ -1,6 +1,6 @@
 //! Nodes that are removed or drained.
 
-use super::support::{Node, Place, agree, deadline, eventually, fully_replicated};
+use super::support::{Node, Place, agree, deadline, eventually, fully_replicated, members_are_saved};
 use super::{holds, holds_at_most};
 use cluster::{NodeId, NodeState, PartitionId, PartitionStatus};
 use std::collections::BTreeSet;
@@ -18,6 +18,7 @@ fn four_nodes(replace_after: fn(&mut cluster::Config)) -> (Vec<Place>, Vec<Node>
     nodes.iter().for_each(|node| holds(node, 4));
     nodes.iter().for_each(|node| eventually("a share has moved", || holds_at_most(node, 5)));
     fully_replicated(&nodes[0], 3);
+    members_are_saved(&places);
     (places, nodes)
 }
 
@@ -42,8 +43,10 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
     (60..120).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     does_without(&nodes[1], first);
     eventually("the drained node holds nothing", || holds_at_most(&nodes[0], 0));
-    let seen = nodes[0].cluster.status();
-    assert_eq!(seen.nodes.iter().find(|node| node.id == first).map(|node| node.standing), Some(NodeState::Draining));
+    eventually("the node knows that it is draining", || {
+        let state = nodes[0].cluster.status().nodes.iter().find(|node| node.id == first).map(|node| node.standing);
+        if state == Some(NodeState::Draining) { Ok(()) } else { Err(state) }
+    });
 
     assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, deadline())), Ok(true));
     let reason = nodes[0].block_on(nodes[0].tasks.failed());
@@ -52,8 +55,11 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
     nodes.remove(0).kill();
     (120..180).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     fully_replicated(&nodes[0], 3);
-    let total: usize = (0..6).map(|partition| held_by(&nodes, partition).toy(partition).state().numbers.len()).sum();
-    assert_eq!(total, 180);
+    eventually("every append is applied", || {
+        let total: usize =
+            (0..6).map(|partition| held_by(&nodes, partition).toy(partition).state().numbers.len()).sum();
+        if total == 180 { Ok(()) } else { Err(total) }
+    });
     // It knows this from its own metadata, or from the others' reports.
     match places[0].try_start() {
         Ok(back) => {
@@ -98,8 +104,10 @@ fn the_share_of_a_silent_node_goes_to_others_until_it_is_back() {
     holds(&nodes[3], 4);
     fully_replicated(&nodes[3], 3);
     (120..180).for_each(|number| drop(nodes[3].append(number as u16 % 6, number).unwrap()));
-    let seen = nodes[0].cluster.status();
-    assert!(seen.nodes.iter().all(|node| node.standing == NodeState::Active), "{seen:?}");
+    eventually("all nodes are active", || {
+        let seen = nodes[0].cluster.status();
+        seen.nodes.iter().all(|node| node.standing == NodeState::Active).then_some(()).ok_or(seen)
+    });
 }
 
 #[test]

@@ -20,16 +20,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use support::{
-    Counts, HANG_GUARD, Node, Place, agree, append, deadline, eventual_leader, eventually, fully_replicated,
-    start_replicated, three_places,
+    Counts, HANG_GUARD, Node, Place, agree, append, deadline, eventual_leader, eventual_rejection, eventually,
+    fully_replicated, start_replicated, three_places,
 };
 
 fn three_nodes() -> (Vec<Place>, Vec<Node>) {
-    let first = Place::new(&[]);
-    let (second, third) = (Place::new(&[&first]), Place::new(&[&first]));
-    let nodes = vec![first.start(), second.start(), third.start()];
-    nodes.iter().for_each(|node| fully_replicated(node, 3));
-    (vec![first, second, third], nodes)
+    let places = three_places(|_| {});
+    let nodes = start_replicated(&places);
+    (places.into(), nodes)
 }
 
 #[test]
@@ -90,12 +88,15 @@ fn flush_and_purge(node: &Node, partition: u16) {
 
 /// The same, until the log begins after `offset`.
 fn flush_and_purge_beyond(node: &Node, partition: u16, offset: u64) {
-    node.toy(partition).flush();
     let replica = node.cluster.replica(PartitionId(partition)).unwrap();
-    replica.durable_moved();
-    eventually("the log is purged", || match node.block_on(replica.tail(cluster::Offset(offset), 1)) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        other => Err(other.map(|entries| entries.len())),
+    eventually("the log is purged", || {
+        // A follower may still be applying entries, so one flush is not always enough.
+        node.toy(partition).flush();
+        replica.durable_moved();
+        match node.block_on(replica.tail(cluster::Offset(offset), 1)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            other => Err(other.map(|entries| entries.len())),
+        }
     });
     node.append(partition, 9999).unwrap();
     eventually("the append has arrived", || node.toy(partition).state().numbers.get(&9999).map(|_| ()).ok_or(()));
@@ -378,7 +379,7 @@ fn nothing_acknowledged_is_lost_while_a_cluster_grows_under_load() {
 
 #[test]
 fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
-    let (places, mut nodes) = three_nodes();
+    let (mut places, mut nodes) = three_nodes();
     (0..60).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     let fourth = Place::new(&[&places[1]]);
     nodes.push(fourth.start());
@@ -397,7 +398,9 @@ fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
     agree(&nodes.iter().collect::<Vec<_>>());
     let total: usize = (0..6).map(|partition| nodes[1].toy(partition).state().numbers.len()).sum();
     assert_eq!(total, 180);
-    let refused = places[0].try_start().map(|_| ()).unwrap_err();
+    // The first node may have been killed before it saved its removal. Then it learns of that from a member.
+    places[0].join = vec![places[1].address.clone()];
+    let refused = eventual_rejection(&places[0]);
     assert!(matches!(refused, Error::Left { node, .. } if node == first), "{refused:?}");
 }
 
@@ -431,7 +434,7 @@ fn a_directory_of_another_cluster_does_not_join() {
     let others = other.start();
     mine.start().kill();
     mine.join = vec![other.address.clone()];
-    let refused = mine.try_start().map(|_| ()).unwrap_err();
+    let refused = eventual_rejection(&mine);
     assert!(
         matches!(&refused, Error::OtherCluster { other, .. } if *other == others.cluster.cluster_id()),
         "{refused}"
