@@ -29,7 +29,7 @@ impl FromStr for Zone {
             Some(seconds) => Offset::from_seconds(seconds).ok().map(TimeZone::fixed),
             None => TimeZone::get(&name).ok(),
         };
-        let expected = "takes UTC, an offset such as +01:00, or a zone such as Europe/Berlin";
+        let expected = "expected UTC, an offset such as +01:00, or a time zone such as Europe/Berlin";
         rules.map(|rules| Zone { name, rules }).ok_or(expected)
     }
 }

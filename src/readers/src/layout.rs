@@ -3,7 +3,7 @@
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use crate::cells::number::Marks;
 use crate::cells::record::{APP, Cells, KIND, shown};
-use crate::cells::rules::{RowError, Rules};
+use crate::cells::rules::{RowError, Rules, app_fault};
 use crate::detect::columns::Choice;
 use crate::formats::access_log::AccessLog;
 use crate::formats::gatling;
@@ -265,13 +265,16 @@ impl Mapped {
         if app.is_empty() {
             return Err(self.rules.missing(Field::AppId, APP));
         }
-        if AppId::check(&app).is_err() {
-            let why = "is no app: that has 1 to 256 bytes without control characters and line breaks";
-            return Err(RowError::new(Reason::BadAppId, format!("{} {} {why}", self.rules.names[APP], shown(&app))));
+        if let Err(error) = AppId::check(&app) {
+            let message = format!("{} {} {}", self.rules.names[APP], shown(&app), app_fault(error));
+            return Err(RowError::new(Reason::BadAppId, message));
         }
         if matches!(app, Cow::Owned(_)) {
-            rejections.warn("the input is not UTF-8", || {
-                format!("it is read as Windows-1252, which gives {}. If that is wrong, save it as UTF-8", shown(&app))
+            rejections.warn("the input is not valid UTF-8", || {
+                format!(
+                    "decoding it as Windows-1252 gives the app name {}. If that is wrong, save the file as UTF-8.",
+                    shown(&app)
+                )
             });
         }
         Ok(app)

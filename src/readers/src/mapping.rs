@@ -57,7 +57,7 @@ impl OptionStyle {
         match self {
             OptionStyle::Flags => format!("--{flag} {value}"),
             OptionStyle::Parameters => parameter,
-            OptionStyle::Both => format!("--{flag} {value} (over HTTP {parameter})"),
+            OptionStyle::Both => format!("--{flag} {value} (HTTP API: {parameter})"),
         }
     }
 }
@@ -102,7 +102,7 @@ impl FromStr for Unit {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Unit, Self::Err> {
-        Unit::named(text).ok_or("takes s, ms, us or ns")
+        Unit::named(text).ok_or("expected s, ms, us or ns")
     }
 }
 
@@ -133,7 +133,7 @@ impl FromStr for DateOrder {
         match text {
             "dmy" => Ok(DateOrder::DayFirst),
             "mdy" => Ok(DateOrder::MonthFirst),
-            _ => Err("takes dmy or mdy"),
+            _ => Err("expected dmy or mdy"),
         }
     }
 }
@@ -160,7 +160,7 @@ impl FromStr for DecimalMark {
         match text {
             "point" => Ok(DecimalMark::Point),
             "comma" => Ok(DecimalMark::Comma),
-            _ => Err("takes point or comma"),
+            _ => Err("expected point or comma"),
         }
     }
 }

@@ -113,25 +113,29 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Reason::InvalidBatch => "the body is not a batch of this version, or it is damaged",
+            Reason::InvalidBatch => "the body is not a valid batch: it is corrupt or has an unsupported version",
             Reason::LineTooLong => "the line is longer than 1 MiB",
-            Reason::InvalidUtf8 => "the line is not UTF-8",
-            Reason::InvalidJson => "the line is not one JSON value",
+            Reason::InvalidUtf8 => "the line is not valid UTF-8",
+            Reason::InvalidJson => "the line is not valid JSON",
             Reason::NotAnObject => "the line is not a JSON object",
-            Reason::InvalidRow => "the line has not the form of the others",
-            Reason::DuplicateField(field) => return write!(f, "{} stands there more than once", field.name()),
+            Reason::InvalidRow => "the line does not match the format of the other lines",
+            Reason::DuplicateField(field) => return write!(f, "{} appears more than once", field.name()),
             Reason::MissingField(field) => return write!(f, "{} is missing", field.name()),
             Reason::BadAppId => "app_id must be a string of 1 to 256 bytes without control characters",
             Reason::BadTimestamp => {
-                "timestamp must be RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC"
+                "timestamp must be an RFC 3339 string with a time zone, or a Unix time in s, ms, us or ns"
             }
-            Reason::AmbiguousTimestamp => "timestamp may be seconds or milliseconds since 1970, both before 1974",
-            Reason::TimestampOutOfRange => "timestamp must be within the years 1970 to 2261 and the configured age",
+            Reason::AmbiguousTimestamp => {
+                "timestamp is too small to tell whether it is a Unix time in seconds or milliseconds; use RFC 3339"
+            }
+            Reason::TimestampOutOfRange => {
+                "timestamp must be in the years 1970 to 2261, and no older than the event_age_max setting allows"
+            }
             Reason::TimestampInFuture => "timestamp is too far ahead of this node's clock",
             Reason::BadResponseTime => "response_time_ms must be a JSON number",
             Reason::ResponseTimeOutOfRange => "response_time_ms must be at most 1e11",
-            Reason::Negative => "response_time_ms must not be below zero",
-            Reason::Expired => "timestamp is older than the retention of this app: see `hourmark settings`",
+            Reason::Negative => "response_time_ms must not be negative",
+            Reason::Expired => "timestamp is older than the retention period of this app; see `hourmark settings`",
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::cells::rules::explain_time;
 use crate::mapping::OptionStyle;
-use crate::ndjson::{AMBIGUOUS_MIN, app_and_time};
+use crate::ndjson::{AMBIGUOUS_MIN, app_and_time, explain_app};
 use crate::reason::{Field, Reason};
 use crate::syntax;
 use hourmark_model::domain::{AppId, ResponseTime};
@@ -12,7 +12,7 @@ use std::fmt;
 /// Rejected lines that are listed; further ones are only counted. `hourmark send` puts at most this many lines into a body.
 pub const REJECTIONS_LISTED_MAX: usize = 16_384;
 
-/// Lines that are read once more, to say where they are not JSON, or what is wrong with their time.
+/// Lines that are read once more, to say where they are not JSON, or what is wrong with their app or time.
 const EXPLAINED_MAX: usize = 100;
 
 /// Pairs of app and reason that are counted apart in one request.
@@ -52,7 +52,7 @@ impl Rejections {
             && self.explained.len() < EXPLAINED_MAX
             && let Some(why) = syntax::explain(text)
         {
-            self.explained.push((*line, format!("{what} is not one JSON value: {why}")));
+            self.explained.push((*line, format!("{what} is not valid JSON: {why}")));
         }
     }
 
@@ -81,8 +81,13 @@ impl Rejections {
     #[cold]
     pub fn add_text(&mut self, line: u64, reason: Reason, what: &str, text: &[u8]) {
         let [app, time] = if reason.field().is_some() { app_and_time(text) } else { Default::default() };
-        let is_explained = reason.field() == Some(Field::Timestamp) && self.explained.len() < EXPLAINED_MAX;
-        match is_explained.then(|| explain_time(&time)).flatten() {
+        let message = match reason {
+            _ if self.explained.len() >= EXPLAINED_MAX => None,
+            Reason::BadAppId => explain_app(text),
+            _ if reason.field() == Some(Field::Timestamp) => explain_time(&time),
+            _ => None,
+        };
+        match message {
             Some(message) => self.add_explained(line, reason, &app, message),
             None => self.add(line, reason, &app),
         }
@@ -112,10 +117,13 @@ impl Rejections {
 
     #[cold]
     fn warn_of_days(&mut self, app: &str, value: ResponseTime) {
-        self.warn("a response took days", || {
+        self.warn("a response time is a day or longer", || {
             let (ms, option) = (value.as_ms(), OptionStyle::Both.option("unit", "us|ns"));
             let days = ms / AMBIGUOUS_MIN.as_ms();
-            format!("{ms} ms, {days:.1} days, in app {app}. Is that the right unit? If not, erase these events and send them with {option}")
+            format!(
+                "{ms} ms ({days:.1} days) in app {app}. If the unit is wrong, erase these events and send them again \
+                 with {option}."
+            )
         });
     }
 }

@@ -8,11 +8,11 @@ pub const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
 /// The place and the cause of the first error in `text`; `None` if it is one JSON value.
 pub fn explain(text: &[u8]) -> Option<String> {
     if let [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, 1..=255, 0, ..] | [1..=255, 0, 1..=255, 0, ..] = text {
-        return Some("it looks like UTF-16; send it as UTF-8".to_owned());
+        return Some("the text looks like UTF-16; convert it to UTF-8".to_owned());
     }
     let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text).trim_ascii_end();
     let (at, cause) = match std::str::from_utf8(text) {
-        Err(error) => (error.valid_up_to(), "this is not UTF-8; it may be Latin-1 or Windows-1252".to_owned()),
+        Err(error) => (error.valid_up_to(), "invalid UTF-8, possibly Latin-1 or Windows-1252".to_owned()),
         Ok(json) => {
             let error = serde_json::from_str::<IgnoredAny>(json).err()?;
             let lines_before = json.split_inclusive('\n').take(error.line().saturating_sub(1));
@@ -26,7 +26,7 @@ pub fn explain(text: &[u8]) -> Option<String> {
         true => format!("line {}, byte {column}", before.iter().filter(|byte| **byte == b'\n').count() + 1),
         false => format!("byte {column}"),
     };
-    Some(format!("at {place}: {cause}"))
+    Some(format!("{cause} (at {place})"))
 }
 
 fn cause(error: &serde_json::Error, text: &[u8], at: usize) -> String {
@@ -36,11 +36,11 @@ fn cause(error: &serde_json::Error, text: &[u8], at: usize) -> String {
     let word = &text[text[..at].iter().rposition(|byte| !byte.is_ascii_alphabetic()).map_or(0, |before| before + 1)..];
     let word = word.split(|byte| !byte.is_ascii_alphabetic()).next().unwrap_or_default().to_ascii_lowercase();
     match text.get(at) {
-        _ if error.is_eof() => "it ends in the middle of a value",
-        _ if matches!(&word[..], b"nan" | b"inf" | b"infinity") => "JSON has no NaN and no Infinity",
-        Some(b'\'') => "strings in JSON have double quotes",
+        _ if error.is_eof() => "the text ends in the middle of a value",
+        _ if matches!(&word[..], b"nan" | b"inf" | b"infinity") => "NaN and Infinity are not allowed",
+        Some(b'\'') => "strings need double quotes",
         Some(b'{') if said == "trailing characters" => {
-            "another object follows; send one a line, as application/x-ndjson"
+            "found a second object; send one object per line as application/x-ndjson"
         }
         _ => said,
     }
@@ -54,16 +54,16 @@ mod tests {
     #[test]
     fn the_usual_mistakes_are_named_with_their_place() {
         for (text, expected) in [
-            (&br#"{"a":NaN}"#[..], "at byte 6: JSON has no NaN and no Infinity"),
-            (br#"{"a":nan}"#, "at byte 7: JSON has no NaN and no Infinity"),
-            (b"[\n 1,\n -Infinity]", "at line 3, byte 3: JSON has no NaN and no Infinity"),
-            (b"[info]", "at byte 2: expected value"),
-            (b"{'a':1}", "at byte 2: strings in JSON have double quotes"),
-            (b"{\"a\":1\n", "at byte 6: it ends in the middle of a value"),
-            (b"{}\n{}", "at line 2, byte 1: another object follows; send one a line, as application/x-ndjson"),
-            (b"\xEF\xBB\xBF[1 2]", "at byte 4: expected `,` or `]`"),
-            (b"\"caf\xE9\"", "at byte 5: this is not UTF-8; it may be Latin-1 or Windows-1252"),
-            (b"\xFF\xFE{\0", "it looks like UTF-16; send it as UTF-8"),
+            (&br#"{"a":NaN}"#[..], "NaN and Infinity are not allowed (at byte 6)"),
+            (br#"{"a":nan}"#, "NaN and Infinity are not allowed (at byte 7)"),
+            (b"[\n 1,\n -Infinity]", "NaN and Infinity are not allowed (at line 3, byte 3)"),
+            (b"[info]", "expected value (at byte 2)"),
+            (b"{'a':1}", "strings need double quotes (at byte 2)"),
+            (b"{\"a\":1\n", "the text ends in the middle of a value (at byte 6)"),
+            (b"{}\n{}", "found a second object; send one object per line as application/x-ndjson (at line 2, byte 1)"),
+            (b"\xEF\xBB\xBF[1 2]", "expected `,` or `]` (at byte 4)"),
+            (b"\"caf\xE9\"", "invalid UTF-8, possibly Latin-1 or Windows-1252 (at byte 5)"),
+            (b"\xFF\xFE{\0", "the text looks like UTF-16; convert it to UTF-8"),
         ] {
             assert_eq!(explain(text).as_deref(), Some(expected));
         }

@@ -123,5 +123,5 @@ fn what_is_something_else_gets_one_message_that_says_what_takes_it() {
     assert_unread("<!DOCTYPE html>\n<html>\n", "", &["web page"]);
     assert_unread("Type,Name,Request Count,Median Response Time\nGET,/,5,3\n", "", &["Locust", "csv_request_logger"]);
     assert_unread("{\"root_group\": {\"name\": \"\"},\n\"metrics\": {}}", "", &["k6 run --out"]);
-    assert_unread("Dear all\nthe shop was slow\n".repeat(10_000), "", &["unknown form", "\"Dear all\""]);
+    assert_unread("Dear all\nthe shop was slow\n".repeat(10_000), "", &["unknown format", "\"Dear all\""]);
 }

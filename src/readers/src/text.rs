@@ -87,7 +87,7 @@ impl<'r> TextReader<'r> {
                     self.builder.clear();
                     self.rejections = Rejections::default();
                     self.rejections.add(number, reason, "");
-                    self.rejections.explain(format_args!("the array, after {} whole elements,", number - 1), body);
+                    self.rejections.explain(format_args!("the array (after {} complete elements)", number - 1), body);
                 }
             }
             object => {

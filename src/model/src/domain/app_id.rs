@@ -21,13 +21,13 @@ pub struct AppId(Arc<str>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AppIdError {
     /// It has no bytes.
-    #[error("the app id is empty")]
+    #[error("the app name is empty")]
     Empty,
     /// It has more than [`APP_ID_BYTES_MAX`] bytes.
-    #[error("the app id is longer than {APP_ID_BYTES_MAX} bytes")]
+    #[error("the app name is longer than {APP_ID_BYTES_MAX} bytes")]
     TooLong,
     /// It holds U+0000 to U+001F or U+007F.
-    #[error("the app id holds a control character")]
+    #[error("the app name contains a control character")]
     ControlCharacter,
 }
 

@@ -114,7 +114,7 @@ impl Acceptance {
 impl TryFrom<String> for ProducerId {
     type Error = &'static str;
     fn try_from(text: String) -> Result<ProducerId, &'static str> {
-        ProducerId::new(&text).ok_or("the producer id is empty, too long or holds a control character")
+        ProducerId::new(&text).ok_or("the producer ID is empty, too long or contains a control character")
     }
 }
 

@@ -34,7 +34,7 @@ impl Quantile {
 impl TryFrom<f64> for Quantile {
     type Error = &'static str;
     fn try_from(value: f64) -> Result<Quantile, &'static str> {
-        Quantile::new(value).ok_or("a quantile is a number from 0 to 1")
+        Quantile::new(value).ok_or("a quantile must be a number from 0 to 1")
     }
 }
 

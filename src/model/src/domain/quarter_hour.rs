@@ -13,14 +13,14 @@ const MS_PER_QUARTER: u64 = MS_PER_HOUR / QUARTERS as u64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct QuarterHour(pub u32);
 
-/// The shortest time that has numbers of its own.
+/// The time resolution: the shortest period that has its own statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, utoipa::ToSchema)]
 pub enum Window {
-    /// An hour.
+    /// One-hour windows.
     #[default]
     #[serde(rename = "1h")]
     Hour,
-    /// A quarter of an hour.
+    /// 15-minute windows.
     #[serde(rename = "15m")]
     Quarter,
 }

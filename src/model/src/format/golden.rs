@@ -12,7 +12,7 @@ pub fn check(name: &str, bytes: &[u8]) {
         std::fs::create_dir_all(path("")).expect("the folder of golden files is writable");
         std::fs::write(path(name), bytes).expect("the golden file is writable");
     }
-    assert_eq!(bytes, read(name), "the layout of {name} has changed; UPDATE_GOLDEN=1 writes it anew");
+    assert_eq!(bytes, read(name), "the layout of {name} has changed; UPDATE_GOLDEN=1 rewrites it");
 }
 
 /// The committed image.

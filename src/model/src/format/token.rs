@@ -15,7 +15,7 @@ pub struct Token(Vec<(PartitionId, Offset)>);
 
 /// A text that is not a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a token: expected partition.offset pairs joined by '-', as in a write's answer")]
+#[error("invalid token: expected partition.offset pairs joined by '-', as in the response to a write")]
 pub struct TokenError;
 
 impl Token {

@@ -10,7 +10,7 @@ use crate::detect::columns::Choice;
 use crate::mapping::{DecimalMark, Mapping, OptionStyle, Unit};
 use crate::stages::encoding::text;
 use crate::{Field, Reason};
-use hourmark_model::domain::{EventTime, ResponseTime};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, ResponseTime};
 use std::borrow::Cow;
 
 /// Why a record is no event.
@@ -102,15 +102,17 @@ impl Rules {
                 let option = self.option_style.option("decimal", "point|comma");
                 (
                     Reason::BadResponseTime,
-                    format!("may have a decimal mark or one for thousands: say which with {option}"),
+                    format!(
+                        "could contain a decimal mark or a thousands separator; set the decimal mark with {option}"
+                    ),
                 )
             }
             NumberError::NoUnit => (
                 Reason::BadResponseTime,
-                format!("has no unit: give {}", self.option_style.option("unit", "s|ms|us|ns")),
+                format!("has no unit; pass {}", self.option_style.option("unit", "s|ms|us|ns")),
             ),
-            NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is below zero".to_owned()),
-            NumberError::Invalid(reason) => (reason, "is more than 1e11 ms".to_owned()),
+            NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is negative".to_owned()),
+            NumberError::Invalid(reason) => (reason, "is greater than 1e11 ms".to_owned()),
         };
         RowError::new(reason, format!("{} {} {why}", self.names[VALUE], shown(&text(cell))))
     }
@@ -123,18 +125,18 @@ impl Rules {
     /// Where the parts of events come from, in words.
     pub fn describe(&self) -> String {
         let names = &self.names;
-        let app = self.fixed_app.as_ref().map_or(format!("from {}", names[APP]), |app| shown(app));
+        let app = self.fixed_app.as_ref().map_or(names[APP].clone(), |app| format!("always {}", shown(app)));
         let clock = if names[CLOCK].is_empty() { String::new() } else { format!(" and {}", names[CLOCK]) };
         let order = self.times.order.map_or(String::new(), |order| format!(" as {order}"));
         let zone = self.times.zone.as_ref().map_or(String::new(), |zone| format!(" in {zone}"));
-        let unit = self.unit.map_or(" with its own unit".to_owned(), |unit| format!(" in {unit}"));
+        let unit = self.unit.map_or(" in the unit of each value".to_owned(), |unit| format!(" in {unit}"));
         let comma = if self.marks == Marks::Known(DecimalMark::Comma) { " with decimal commas" } else { "" };
         let only = match self.kinds {
             [] => String::new(),
-            kinds => format!(", where {} is {}", names[KIND], kinds.join(" or ")),
+            kinds => format!("; only where {} is {}", names[KIND], kinds.join(" or ")),
         };
         let (time, value) = (&names[TIME], &names[VALUE]);
-        format!("app {app}, time from {time}{clock}{order}{zone}, response time from {value}{unit}{comma}{only}")
+        format!("app: {app}; timestamp: {time}{clock}{order}{zone}; response time: {value}{unit}{comma}{only}")
     }
 }
 
@@ -153,49 +155,69 @@ fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<
 }
 
 fn time_error(name: &str, time: &str, error: TimeError, option_style: OptionStyle) -> RowError {
-    let write = "write it like 2026-11-22T20:15:03Z";
+    let write = "use a format such as 2026-11-22T20:15:03Z";
     let (reason, why) = match error {
-        TimeError::NoTime => (Reason::BadTimestamp, format!("is not a date with a time of day: {write}")),
-        TimeError::OutOfRange => (Reason::TimestampOutOfRange, "is not within the years 1970 to 2261".to_owned()),
+        TimeError::NoTime => (Reason::BadTimestamp, format!("is not a valid date and time; {write}")),
+        TimeError::OutOfRange => (Reason::TimestampOutOfRange, "is outside the years 1970 to 2261".to_owned()),
         TimeError::TooSmall => (
             Reason::AmbiguousTimestamp,
-            format!("may be seconds or milliseconds since 1970, both before 1974, or a spreadsheet's days: {write}"),
+            format!("could be a Unix time before 1974 in seconds or milliseconds, or a spreadsheet date; {write}"),
         ),
         TimeError::AmbiguousUnit => {
             let digits = time.bytes().take_while(u8::is_ascii_digit).count();
             let (large, small) =
                 if digits < 16 { ("milliseconds", "microseconds") } else { ("microseconds", "nanoseconds") };
-            (Reason::TimestampOutOfRange, format!("may be {large} after 2261 or {small} before 1974: {write}"))
+            (
+                Reason::TimestampOutOfRange,
+                format!("could be a Unix time in {large} after 2261 or in {small} before 1974; {write}"),
+            )
         }
-        TimeError::AmbiguousDigits => {
-            (Reason::AmbiguousTimestamp, format!("may be milliseconds in 1976 or a date without separators: {write}"))
-        }
+        TimeError::AmbiguousDigits => (
+            Reason::AmbiguousTimestamp,
+            format!("could be a Unix time in milliseconds (in 1976) or a date without separators; {write}"),
+        ),
         TimeError::Rounded => (
             Reason::BadTimestamp,
-            "has lost its last digits, as in a spreadsheet: save the column as whole numbers, or send the original"
+            "has lost its last digits, probably in a spreadsheet; save the column as integers, or send the original \
+             file"
                 .to_owned(),
         ),
         TimeError::NoZone => {
             let option = option_style.option("timezone", "UTC");
-            (Reason::BadTimestamp, format!("has no zone: give it, such as {option}, Europe/Berlin or +01:00"))
+            (
+                Reason::BadTimestamp,
+                format!("has no time zone; pass {option}, or another zone such as Europe/Berlin or +01:00"),
+            )
         }
         TimeError::AmbiguousZone => {
             let option = option_style.option("timezone", "America/Chicago");
-            (Reason::BadTimestamp, format!("has letters for its zone: give a zone that uses them, such as {option}"))
+            (
+                Reason::BadTimestamp,
+                format!("has a time zone abbreviation; pass a zone that uses the abbreviation, such as {option}"),
+            )
         }
         TimeError::AmbiguousDateOrder => {
             let option = option_style.option("date-order", "dmy|mdy");
-            (Reason::AmbiguousTimestamp, format!("may begin with the day or with the month: say which with {option}"))
+            (Reason::AmbiguousTimestamp, format!("could start with the day or the month; set the order with {option}"))
         }
         TimeError::AmbiguousDst => (
             Reason::AmbiguousTimestamp,
-            "may be summer time or winter time, as clocks were put back: add its offset".to_owned(),
+            "occurs twice in this time zone because daylight saving time ends; add a UTC offset".to_owned(),
         ),
         TimeError::SkippedByDst => {
-            (Reason::BadTimestamp, "never was in this zone, as clocks were put forward".to_owned())
+            (Reason::BadTimestamp, "does not exist in this time zone because daylight saving time starts".to_owned())
         }
     };
     RowError::new(reason, format!("{name} {} {why}", shown(time)))
+}
+
+/// What is wrong with an app name, as the end of a sentence that starts with the name of the field.
+pub fn app_fault(error: AppIdError) -> String {
+    match error {
+        AppIdError::Empty => "is empty".to_owned(),
+        AppIdError::TooLong => format!("is longer than the {APP_ID_BYTES_MAX} bytes allowed for an app name"),
+        AppIdError::ControlCharacter => "contains a control character, such as a tab or a line break".to_owned(),
+    }
 }
 
 /// Says more about the `timestamp` of a usual line that was refused, where there is more to say than the rule.

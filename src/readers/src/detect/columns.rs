@@ -78,7 +78,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
     let names = chosen.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
     if unit.is_none() && !matches!(without_unit(&columns[value].sample), Some((_, Some(_)))) {
         let (option, sample) = (mapping.voice.option("unit", "s|ms|us|ns"), shown(&columns[value].sample));
-        return Err(format!("nothing says in which unit {} is, such as {sample}: give {option}", names[VALUE]));
+        return Err(format!("the unit of {} is unknown (example value: {sample}); pass {option}", names[VALUE]));
     }
     let kinds = tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds);
     Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds, is_vague: vague.is_some() })
@@ -159,9 +159,14 @@ impl Fields<'_> {
 
     fn unknown(&self, name: &str, option: &str) -> String {
         let (option_style, name) = (self.mapping.voice, fit_name(name));
-        let fixed = format!(". If that is the app of all events, give {}", option_style.option("fixed-app", &name));
+        let fixed =
+            format!(". To use this name as the app of all events, pass {}", option_style.option("fixed-app", &name));
         let fixed = if option == "app" { &fixed } else { "" };
-        format!("{} names none of its fields, which are {}{fixed}", option_style.option(option, &name), self.listed())
+        format!(
+            "{} does not match any field. Available fields: {}{fixed}",
+            option_style.option(option, &name),
+            self.listed()
+        )
     }
 
     fn listed(&self) -> String {
@@ -243,7 +248,7 @@ impl Fields<'_> {
         let app = format!("{} or {}", option_style.option("app", "FIELD"), option_style.option("fixed-app", "NAME"));
         let needs = [
             (chosen[APP].is_none() && self.mapping.fixed_app.is_none(), "the app", app),
-            (chosen[TIME].is_none(), "the time", option_style.option("time", "FIELD")),
+            (chosen[TIME].is_none(), "the timestamp", option_style.option("time", "FIELD")),
             (chosen[VALUE].is_none(), "the response time", option_style.option("value", "FIELD")),
         ];
         let (parts, options): (Vec<_>, Vec<_>) =
@@ -251,7 +256,7 @@ impl Fields<'_> {
         let Some(value) = chosen[VALUE].filter(|_| parts.is_empty()) else {
             let (parts, options) = (parts.join(" or "), options.join(", "));
             return Err(format!(
-                "none of its fields is known as {parts}: give {options}. The fields are {}",
+                "no field was recognized as {parts}; pass {options}. Available fields: {}",
                 self.listed()
             ));
         };
@@ -260,10 +265,9 @@ impl Fields<'_> {
         let by_name =
             guessed.into_iter().filter(|(_, given)| given.as_ref().is_none_or(|name| name.parse::<usize>().is_err()));
         match by_name.filter_map(|(place, _)| Some(&self.columns[chosen[place]?])).find(is_repeated) {
-            Some(column) => Err(format!(
-                "several columns are called {}: give the number of the one that is meant",
-                shown(&column.name)
-            )),
+            Some(column) => {
+                Err(format!("several columns are named {}; select one by its column number", shown(&column.name)))
+            }
             None => Ok(value),
         }
     }

@@ -38,7 +38,7 @@ const PARQUET_NAME: &str = "Parquet";
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub struct DetectError {
-    /// Begins with "it", in lower case.
+    /// Begins with "the input", in lower case.
     pub message: String,
     /// How it would be read if its later lines were worth trying; `None` if nothing of it is known.
     pub plan: Option<Box<Plan>>,
@@ -46,7 +46,7 @@ pub struct DetectError {
 
 impl DetectError {
     fn new(what: &str) -> DetectError {
-        DetectError { message: format!("it seems to be {what}"), plan: None }
+        DetectError { message: format!("the input looks like {what}"), plan: None }
     }
 
     fn unclear((name, why): AmbiguousColumns) -> DetectError {
@@ -132,7 +132,7 @@ impl Plan {
     pub fn describe(&self) -> Option<String> {
         let title = self.title(&self.name);
         match self.layout.describe() {
-            Some(fields) => Some(format!("{title}: {fields}")),
+            Some(fields) => Some(format!("{title} ({fields})")),
             None => (!self.steps.is_empty()).then_some(title),
         }
     }
@@ -242,7 +242,7 @@ impl<'a> Head<'a> {
     fn after(&self, step: Step) -> Result<Head<'a>, DetectError> {
         let mut bytes = Vec::new();
         if let Err(error) = step.stage().step(&self.bytes, self.is_whole, &mut bytes) {
-            return Err(DetectError { message: format!("it cannot be read: {error}"), plan: None });
+            return Err(DetectError { message: format!("the input cannot be parsed: {error}"), plan: None });
         }
         Ok(Head { bytes: Cow::Owned(bytes), steps: [&self.steps[..], &[step]].concat(), ..*self })
     }
@@ -320,7 +320,7 @@ impl<'a> Head<'a> {
         }
         let opened = self.after(Step::JsonValues { opens_envelopes: true })?;
         let has_list = opened.bytes.len() > 1 && memchr::memmem::find(&self.bytes, b"[").is_some();
-        match opened.objects("an array within JSON") {
+        match opened.objects("a nested JSON array") {
             Ok(plan) if has_list && plan.has_event => Ok(plan),
             // One object that has many is an envelope, and the message is about those.
             Err(unread) if has_list && self.after(Step::JsonValues { opens_envelopes: false })?.is_envelope() => {
@@ -407,13 +407,11 @@ impl<'a> Head<'a> {
         Err(log.or(table).map(DetectError::unclear).unwrap_or_else(|| {
             let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
             let what = if self.start().starts_with(b"<") {
-                "XML that is not JMeter's results"
+                "XML other than JMeter results"
             } else {
-                "text of an unknown form"
+                "text in an unknown format"
             };
-            DetectError::new(&format!(
-                "{what}, which begins with {first}: send JSON, CSV with a header, or an access log"
-            ))
+            DetectError::new(&format!("{what}, starting with {first}; send JSON, CSV with a header, or an access log"))
         }))
     }
 
@@ -450,7 +448,8 @@ impl<'a> Head<'a> {
             None => title,
         };
         let why = encoded.rejections.message(line, reason);
-        let message = format!("it seems to be {what}, but none of its first lines is an event. Line {line}: {why}");
+        let message =
+            format!("the input looks like {what}, but its first lines contain no valid event. Line {line}: {why}");
         Err(DetectError { message, plan: Some(Box::new(plan)) })
     }
 }

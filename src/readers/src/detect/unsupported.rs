@@ -18,41 +18,41 @@ pub fn compression_of(head: &[u8]) -> Encoding {
 
 /// First bytes, and what a file is that has them.
 const MAGIC: [(&[u8], &str); 15] = [
-    (PARQUET_MAGIC, "Parquet, which a node does not read: `hourmark send FILE` does"),
-    (b"\xD0\xCF\x11\xE0", "an Excel workbook: save the sheet as CSV, and send that"),
-    (b"BZh", "compressed with bzip2: `bzip2 -dc FILE | hourmark send`"),
-    (b"\xFD7zXZ\0", "compressed with xz: `xz -dc FILE | hourmark send`"),
-    (b"\x04\x22\x4D\x18", "compressed with lz4: `lz4 -dc FILE | hourmark send`"),
-    (b"7z\xBC\xAF", "a 7z archive: unpack it with `7z x FILE`, and send its files"),
-    (b"\x1F\x8B", "compressed twice: `gzip -dc FILE | hourmark send`"),
-    (b"\x28\xB5\x2F\xFD", "compressed twice: `zstd -dc FILE | hourmark send`"),
-    (b"SQLite format 3", "a database of SQLite: `sqlite3 -csv -header FILE 'select * from TABLE' | hourmark send`"),
-    (b"ARROW1", "a file of Arrow: write it as Parquet or CSV, and send that"),
-    (b"%PDF-", "a PDF: send the results that it was made of"),
-    (b"\x89PNG", "a picture: send the results that it was made of"),
-    (b"\xFF\xD8\xFF", "a picture: send the results that it was made of"),
-    (b"\xFF\xFE\0\0", "UTF-32: `iconv -f UTF-32 -t UTF-8 FILE | hourmark send`"),
-    (b"\0\0\xFE\xFF", "UTF-32: `iconv -f UTF-32 -t UTF-8 FILE | hourmark send`"),
+    (PARQUET_MAGIC, "Parquet, which the HTTP API does not accept; use `hourmark send FILE`"),
+    (b"\xD0\xCF\x11\xE0", "an Excel workbook; save the sheet as CSV and send the CSV file"),
+    (b"BZh", "bzip2-compressed data; run `bzip2 -dc FILE | hourmark send`"),
+    (b"\xFD7zXZ\0", "xz-compressed data; run `xz -dc FILE | hourmark send`"),
+    (b"\x04\x22\x4D\x18", "lz4-compressed data; run `lz4 -dc FILE | hourmark send`"),
+    (b"7z\xBC\xAF", "a 7z archive; extract it with `7z x FILE` and send the extracted files"),
+    (b"\x1F\x8B", "data that was compressed twice; run `gzip -dc FILE | hourmark send`"),
+    (b"\x28\xB5\x2F\xFD", "data that was compressed twice; run `zstd -dc FILE | hourmark send`"),
+    (b"SQLite format 3", "an SQLite database; run `sqlite3 -csv -header FILE 'select * from TABLE' | hourmark send`"),
+    (b"ARROW1", "an Arrow file; convert it to Parquet or CSV"),
+    (b"%PDF-", "a PDF document; send the raw results instead"),
+    (b"\x89PNG", "an image; send the raw results instead"),
+    (b"\xFF\xD8\xFF", "an image; send the raw results instead"),
+    (b"\xFF\xFE\0\0", "UTF-32 text; run `iconv -f UTF-32 -t UTF-8 FILE | hourmark send`"),
+    (b"\0\0\xFE\xFF", "UTF-32 text; run `iconv -f UTF-32 -t UTF-8 FILE | hourmark send`"),
 ];
 
 /// Words near the start of a text that has sums and no single requests, or is something else, and what it is then.
 const WORDS: [(&str, &str); 10] = [
     (
         "Request Count",
-        "Locust's statistics, without single requests: have locust.contrib.csv_request_logger write those",
+        "Locust statistics, which have no individual requests; log them with locust.contrib.csv_request_logger",
     ),
-    ("# Samples", "a report of JMeter, without single requests: send the file that `jmeter -l FILE` writes"),
-    ("<jmeterTestPlan", "a test plan of JMeter: send the file that `jmeter -n -t PLAN -l FILE` writes"),
-    ("\"root_group\"", "a summary of k6, without single requests: send the file that `k6 run --out json=FILE` writes"),
-    ("\"resourceMetrics\"", "metrics of OpenTelemetry, without single requests: send its traces"),
-    ("\"resourceLogs\"", "logs of OpenTelemetry: send its traces"),
-    ("# TYPE ", "metrics of Prometheus, without single requests: send the access log of the service"),
+    ("# Samples", "a JMeter report, which has no individual requests; send the file that `jmeter -l FILE` writes"),
+    ("<jmeterTestPlan", "a JMeter test plan; send the file that `jmeter -n -t PLAN -l FILE` writes"),
     (
-        "median_ms",
-        "an answer of Hourmark, without single requests: `hourmark query` writes such, and nothing reads them",
+        "\"root_group\"",
+        "a k6 summary, which has no individual requests; send the file that `k6 run --out json=FILE` writes",
     ),
-    ("<html", "a web page, such as a report or an error of a download: send the results themselves"),
-    ("<!DOCTYPE html", "a web page, such as a report or an error of a download: send the results themselves"),
+    ("\"resourceMetrics\"", "OpenTelemetry metrics, which have no individual requests; send traces instead"),
+    ("\"resourceLogs\"", "OpenTelemetry logs; send traces instead"),
+    ("# TYPE ", "Prometheus metrics, which have no individual requests; send the service's access log instead"),
+    ("median_ms", "the output of `hourmark query`, which has no individual requests and cannot be imported"),
+    ("<html", "a web page, such as a report or a download error; send the raw results instead"),
+    ("<!DOCTYPE html", "a web page, such as a report or a download error; send the raw results instead"),
 ];
 
 /// What a file is that its first bytes show to be no text.
@@ -61,11 +61,11 @@ pub fn by_magic(head: &[u8]) -> Option<&'static str> {
     let has = |word: &str| memmem::find(start, word.as_bytes()).is_some();
     match head {
         [b'P', b'K', 3, 4, ..] if has("[Content_Types].xml") || has("xl/") || has("opendocument.spreadsheet") => {
-            Some("a workbook of a spreadsheet: save the sheet as CSV, and send that")
+            Some("a spreadsheet workbook; save the sheet as CSV and send the CSV file")
         }
-        [b'P', b'K', 3, 4, ..] => Some("a zip archive: unpack it with `unzip FILE`, and send its files"),
+        [b'P', b'K', 3, 4, ..] => Some("a zip archive; extract it with `unzip FILE` and send the extracted files"),
         _ if head.get(257..262) == Some(b"ustar") && head[..257].contains(&0) => {
-            Some("a tar archive: unpack it with `tar -xf FILE`, and send its files")
+            Some("a tar archive; extract it with `tar -xf FILE` and send the extracted files")
         }
         _ => MAGIC.iter().find(|(magic, _)| head.starts_with(magic)).map(|(_, what)| *what),
     }
@@ -75,7 +75,7 @@ pub fn by_magic(head: &[u8]) -> Option<&'static str> {
 pub fn by_words(text: &[u8]) -> Option<&'static str> {
     let start = &text[..text.len().min(4096)];
     let known = WORDS.iter().find(|(word, _)| memmem::find(start, word.as_bytes()).is_some()).map(|(_, what)| *what);
-    let binary = "binary data, such as Protobuf or MessagePack: have it written as JSON or CSV";
+    let binary = "binary data, such as Protobuf or MessagePack; export the data as JSON or CSV";
     let is_control = |byte: &&u8| matches!(byte, 0..=8 | 14..=25);
     known.or((50 * start.iter().filter(is_control).count() > start.len()).then_some(binary))
 }

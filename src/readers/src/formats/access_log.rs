@@ -2,7 +2,7 @@
 
 use crate::Reason;
 use crate::cells::number::without_unit;
-use crate::cells::record::{Cell, Cells, VALUE, shown};
+use crate::cells::record::{APP, Cell, Cells, VALUE, shown};
 use crate::cells::rules::RowError;
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, Choice, Column, choose};
@@ -208,13 +208,14 @@ fn is_seconds(word: &[u8]) -> bool {
 impl AccessLog {
     /// The cells of a line.
     pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, RowError> {
-        let words = Words::of(line)
-            .ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is no entry of this access log"))?;
+        let words =
+            Words::of(line).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is not an access log entry"))?;
         let cells = self.parts.each_ref().map(|part| part.as_ref().map(|part| words.part(part)).unwrap_or_default());
         if self.is_of_other_form(&words, &cells[VALUE]) {
             let word = shown(&text(&cells[VALUE]));
             let why = format!(
-                "the line has not the form of the first ones, so {word} may not be its time taken: send such lines apart"
+                "the line has a different format from the first lines, so {word} may not be the response time; send \
+                 such lines separately"
             );
             return Err(RowError::new(Reason::InvalidRow, why));
         }
@@ -253,16 +254,16 @@ impl Form {
             return None;
         } else if !raw(0).starts_with(b"[") {
             let value = ("the three processing times".to_owned(), Part::Sum(4), Some(Unit::Nanoseconds));
-            ("a log of an AWS load balancer", vec![("balancer", Part::Word(1))], value)
+            ("an AWS load balancer log", vec![("balancer", Part::Word(1))], value)
         } else if matches!(timers.len(), 3 | 5) && timers.iter().all(|timer| text(timer).parse::<i64>().is_ok()) {
             let apps =
                 vec![("backend", Part::BeforeSlash(2)), ("server", Part::AfterSlash(2)), ("frontend", Part::Word(1))];
-            ("a log of HAProxy", apps, ("the last timer".to_owned(), Part::AfterSlash(3), ms))
+            ("an HAProxy log", apps, ("the last timer".to_owned(), Part::AfterSlash(3), ms))
         } else if raw(1).starts_with(b"\"") && words.first == raw(0) && is_whole(raw(2)) && !is_whole(raw(3)) {
             // The bytes received and sent come before it; Istio has more words before those.
             let duration = (6..12).find(|last| (last - 2..=*last).all(|number| is_whole(raw(number))))?;
             (
-                "a log of Envoy",
+                "an Envoy log",
                 vec![("authority", Part::Word(duration + 5))],
                 ("duration".to_owned(), Part::Word(duration), ms),
             )
@@ -296,7 +297,7 @@ impl Form {
         let (seconds, whole) =
             (added(&|number| is_seconds(words.word(number))), added(&|number| is_whole(words.word(number))));
         let (name, apps, rivals, unit) = match (&with_unit[..], &seconds[..]) {
-            ([9], _) if whole == [6] => ("a log of Traefik", vec![("router", Part::Word(7))], with_unit, None),
+            ([9], _) if whole == [6] => ("a Traefik log", vec![("router", Part::Word(7))], with_unit, None),
             ([_, ..], _) => ("an access log", Vec::new(), with_unit, None),
             // The ingress of Kubernetes: the name of the upstream follows in brackets, and then the upstream's own times.
             (_, [first, ..]) if words.words.get(first + 1).is_some_and(|word| word.starts_with(b"[")) => {
@@ -313,8 +314,8 @@ impl Form {
     }
 }
 
-const APACHE: &str = "a log of Apache";
-const NGINX: &str = "a log of nginx";
+const APACHE: &str = "an Apache log";
+const NGINX: &str = "an nginx log";
 
 fn word_at(number: usize, unit: Option<Unit>) -> (String, Part, Option<Unit>) {
     (format!("word {number} after the time"), Part::Word(number), unit)
@@ -336,14 +337,15 @@ fn are_microseconds(entries: &[(Words<'_>, Form)], part: &Part) -> bool {
     numbers[numbers.len() / 2].0 >= MICROSECONDS_MIN.0 && *most >= MICROSECONDS_MIN.1 && !are_sizes && !are_serial
 }
 
-/// What the user has to say before a log of this form can be read.
+/// What the user has to say before a this log form can be read.
 fn question(entries: &[(Words<'_>, Form)], (words, form): &(Words<'_>, Form), mapping: &Mapping) -> Option<String> {
     let option = |flag, value| mapping.voice.option(flag, value);
-    let have_one = "have the server log one ($request_time in nginx, %D in Apache)";
+    let add_to_format = "add the response time to the log format ($request_time in nginx, %D in Apache)";
     match &form.value {
         _ if mapping.value.is_some() => None,
         None if form.rivals.is_empty() => Some(format!(
-            "no time taken is seen in it: {have_one}, or give {}, counting the words after the time; what is in quotes is one word",
+            "it has no response time field; {add_to_format}, or pass {} with the field's position after the timestamp \
+             (a quoted string counts as one word)",
             option("value", "NUMBER")
         )),
         None => {
@@ -355,14 +357,14 @@ fn question(entries: &[(Words<'_>, Form)], (words, form): &(Words<'_>, Form), ma
                 )
             };
             Some(format!(
-                "several words may be the time taken: give {}",
+                "several fields could be the response time; pass {}",
                 form.rivals.iter().map(rival).collect::<Vec<_>>().join(", or ")
             ))
         }
         Some((name, part, _)) if form.name == APACHE && mapping.unit.is_none() && !are_microseconds(entries, part) => {
             Some(format!(
-                "{name}, such as {}, may be microseconds (%D of Apache), milliseconds (Tomcat), or a port or a size. If it is the time \
-             taken, give {}. If not, {have_one}",
+                "{name} (example value: {}) could be microseconds (Apache %D), milliseconds (Tomcat), a port or a \
+                 size. If it is the response time, pass {}. Otherwise, {add_to_format}",
                 shown(&text(&words.part(part))),
                 option("unit", "us|ms|s"),
             ))
@@ -399,9 +401,13 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
     let app = [apps.first().map_or("section", |(name, _)| name)];
     let tool = tool(name, &[], &app, ["time", value.as_ref().map_or("", |(name, ..)| name)], unit);
     Some(match choose(&columns, Some(&tool), mapping) {
-        Ok(choice) => {
+        Ok(mut choice) => {
             let spelling = choice.columns[VALUE].and_then(|column| NumberFormat::of(columns[column].sample.as_bytes()));
             let parts = choice.columns.map(|column| column.map(|column| parts[column].1.clone()));
+            if matches!(parts[APP], Some(Part::Section)) {
+                // `--app section` selects this part, but the name alone does not explain it.
+                choice.names[APP] = "first path segment".to_owned();
+            }
             let is_unit_guessed = mapping.unit.is_none() && choice.unit.is_some();
             Ok((AccessLog { parts, spelling, words: words.words.len(), is_unit_guessed }, choice))
         }

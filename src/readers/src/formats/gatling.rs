@@ -34,7 +34,7 @@ pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, RowError> {
         Some([Cow::Borrowed(name), Cow::Borrowed(group), Cow::Borrowed(start), elapsed, Cow::Borrowed(status)])
     });
     let request = request.filter(|_| parts[0] == b"REQUEST");
-    request.map(Some).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is no whole record of Gatling"))
+    request.map(Some).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is not a complete Gatling record"))
 }
 
 /// Whether bytes begin like a binary log: with the record of the run, and a version in it.
@@ -66,7 +66,9 @@ impl Stage for Records {
             match self.record(&mut bytes, out) {
                 Ok(()) => rest = bytes.0,
                 Err(Stop::Damaged) => {
-                    return Err(invalid("it is damaged, or of a version of Gatling with other records"));
+                    return Err(invalid(
+                        "the Gatling log is corrupt, or was written by an unsupported Gatling version",
+                    ));
                 }
                 Err(Stop::Incomplete) => {
                     self.texts.truncate(known.0);
@@ -79,7 +81,7 @@ impl Stage for Records {
                 }
             }
             if self.texts_bytes > HELD_BYTES_MAX {
-                return Err(invalid("it has more than 64 MiB of different names and messages"));
+                return Err(invalid("the Gatling log has more than 64 MiB of distinct names and messages"));
             }
         }
         Ok(input.len() - rest.len())

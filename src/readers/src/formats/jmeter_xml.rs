@@ -54,7 +54,7 @@ impl Stage for Samples {
                     }
                     return Ok(input.len() - rest.len());
                 }
-                _ => return Err(invalid("a tag of its XML is longer than 1 MiB")),
+                _ => return Err(invalid("an XML tag is longer than 1 MiB")),
             }
         }
     }
@@ -89,7 +89,11 @@ impl Samples {
             }
             _ => {}
         }
-        if self.open.len() > DEPTH_MAX { Err(invalid("its samples are nested more than 100 deep")) } else { Ok(()) }
+        if self.open.len() > DEPTH_MAX {
+            Err(invalid("JMeter samples are nested more than 100 levels deep"))
+        } else {
+            Ok(())
+        }
     }
 }
 

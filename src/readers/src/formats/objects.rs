@@ -37,11 +37,11 @@ impl Objects {
                 _ => Field::ResponseTime,
             };
             let name = paths[place].unwrap_or_default();
-            return Err(RowError::new(Reason::DuplicateField(field), format!("{name} stands there more than once")));
+            return Err(RowError::new(Reason::DuplicateField(field), format!("{name} appears more than once")));
         }
         let reason = if std::str::from_utf8(line).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
         Err(match syntax::explain(line) {
-            Some(why) => RowError::new(reason, format!("the line is not one JSON value: {why}")),
+            Some(why) => RowError::new(reason, format!("the line is not valid JSON: {why}")),
             None => RowError::new(Reason::NotAnObject, Reason::NotAnObject.to_string()),
         })
     }

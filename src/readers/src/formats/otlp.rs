@@ -31,7 +31,7 @@ impl Stage for Spans {
                 out.extend_from_slice(line);
             }
             if out.len() > HELD_BYTES_MAX {
-                return Err(invalid("a document has more than 64 MiB of spans: have it written in smaller ones"));
+                return Err(invalid("an OTLP document has more than 64 MiB of spans; export smaller documents"));
             }
             used = end;
         }

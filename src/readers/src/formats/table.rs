@@ -160,10 +160,10 @@ impl Table {
     fn row_error(&self, count: Result<usize, Unclosed>) -> RowError {
         let width = self.width;
         let message = match count {
-            Err(Unclosed) => "a quote opens a cell of the row, and none closes it".to_owned(),
-            Ok(count) if count < width => format!("the row has {count} of the table's {width} cells"),
+            Err(Unclosed) => "the row has an unclosed quote".to_owned(),
+            Ok(count) if count < width => format!("the row has only {count} of {width} columns"),
             Ok(count) => format!(
-                "the row has {count} cells, and the table {width}: a cell with a {:?} in it needs quotes",
+                "the row has {count} columns instead of {width}; quote any value that contains {:?}",
                 char::from(self.separator)
             ),
         };
@@ -228,8 +228,8 @@ impl Table {
             _ if self.is_w3c => "a W3C log",
             b',' => CSV_NAME,
             b'\t' => "TSV",
-            b';' => "CSV with semicolons",
-            _ => "CSV with bars",
+            b';' => "semicolon-separated CSV",
+            _ => "pipe-separated CSV",
         }
     }
 }
@@ -254,7 +254,7 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
             _ if is_data => {
                 let [app, time, value] = [("app", "1"), ("time", "2"), ("value", "3")]
                     .map(|(flag, number)| mapping.voice.option(flag, number));
-                format!("it has no header: give the numbers of its columns, such as {app} {time} {value}")
+                format!("it has no header; select the columns by number, for example {app} {time} {value}")
             }
             Ok(choice) => {
                 table.places = vec![0; choice.columns.iter().flatten().max().map_or(0, |last| last + 1)];
@@ -265,7 +265,9 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
                     let header = shown(&text(table.top.last()?));
                     return Some(Err((
                         table.name(),
-                        format!("the columns change at the line {header}: send the lines from there on apart"),
+                        format!(
+                            "the columns change at the header {header}; send the lines from that header on separately"
+                        ),
                     )));
                 }
                 return Some(Ok((table, choice)));

@@ -5,6 +5,7 @@
 
 use super::event::{Event, check_time};
 use super::{decimal, timestamp};
+use crate::cells::rules::app_fault;
 use crate::{Field, Reason};
 use hourmark_model::domain::{AppId, ResponseTime, TimeLimits};
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
@@ -27,9 +28,23 @@ pub(super) fn event<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Event<'a>
 
 /// The app and the text of the time in a line that was refused, as far as it has them.
 pub(crate) fn app_and_time(line: &[u8]) -> [Cow<'_, str>; 2] {
-    let object = std::str::from_utf8(line).ok().and_then(|text| fields(text.trim_start_matches('\u{feff}')).ok());
-    let Fields { app_id, timestamp, .. } = object.unwrap_or_default();
+    let Fields { app_id, timestamp, .. } = fields_of_rejected(line);
     [app_id.and_then(string), timestamp.map(|raw| string(raw).unwrap_or(raw.into()))].map(Option::unwrap_or_default)
+}
+
+/// Says what is wrong with the `app_id` of a line that was rejected for it; `None` if the general rule says it best.
+pub(crate) fn explain_app(line: &[u8]) -> Option<String> {
+    let raw = fields_of_rejected(line).app_id?;
+    if !raw.starts_with('"') {
+        return Some("app_id must be a JSON string".to_owned());
+    }
+    AppId::check(&string(raw)?).err().map(|error| format!("app_id {}", app_fault(error)))
+}
+
+/// The fields of a rejected line; none if it is not a JSON object.
+fn fields_of_rejected(line: &[u8]) -> Fields<'_> {
+    let text = std::str::from_utf8(line).ok();
+    text.and_then(|text| fields(text.trim_start_matches('\u{feff}')).ok()).unwrap_or_default()
 }
 
 fn time_ms(raw: &str) -> Result<u64, Reason> {

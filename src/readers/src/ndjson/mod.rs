@@ -21,7 +21,7 @@ pub use decimal::AMBIGUOUS_MIN;
 pub(crate) use decimal::nanoseconds;
 pub use event::Event;
 pub use event::check_time;
-pub(crate) use exact::app_and_time;
+pub(crate) use exact::{app_and_time, explain_app};
 pub(crate) use timestamp::epoch_ms;
 
 use super::syntax::BYTE_ORDER_MARK;

@@ -85,7 +85,7 @@ impl<R: Read> Read for Staged<R> {
             }
             let held = self.input.len();
             if held > HELD_BYTES_MAX {
-                return Err(invalid("one of its records is larger than 64 MiB: have it written in smaller ones"));
+                return Err(invalid("a record is larger than 64 MiB; split it into smaller records"));
             }
             self.input.resize(held + BLOCK_BYTES, 0);
             let read = self.source.read(&mut self.input[held..]);

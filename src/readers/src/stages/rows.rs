@@ -9,7 +9,7 @@ use std::io;
 
 /// The error at a header with other columns. All lines before it are handed on.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
-#[error("the columns change at line {line}: send the lines from there on apart")]
+#[error("the columns change at line {line}; send that line and the following lines separately")]
 pub struct ColumnsChange {
     /// The number of that header, from 1.
     pub line: u64,

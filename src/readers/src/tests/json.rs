@@ -49,11 +49,26 @@ fn among_usual_lines_each_is_judged_alone() {
 }
 
 #[test]
+fn an_invalid_app_is_rejected_with_its_cause() {
+    let long = format!("\"{}\"", "x".repeat(257));
+    let lines = ["\"a\"", "\"\"", &long, "\"a\\tb\"", "17"].map(|app| B.replace("\"🚀\"", app)).join("\n");
+    assert_rejected(
+        &read(lines, ""),
+        &[
+            "2 bad_app_id: app_id is empty",
+            "3 bad_app_id: app_id is longer than the 256 bytes",
+            "4 bad_app_id: app_id contains a control character",
+            "5 bad_app_id: app_id must be a JSON string",
+        ],
+    );
+}
+
+#[test]
 fn other_names_are_found_or_given_or_asked_for() {
     let line =
         "{\"@timestamp\":\"2026-12-22T20:15:03Z\",\"service\":{\"name\":\"shop\"},\"event.took\":\"0.25\",\"n\":1}\n";
     let expected = ["shop 2026-12-22T20:15:03.000Z 250"];
-    assert_unread(line, "", &["in which unit event.took is", "--unit"]);
+    assert_unread(line, "", &["the unit of event.took is unknown", "--unit"]);
     assert_events(line, "unit=s", &expected);
     assert_events(&line.replace("took", "durationSeconds"), "", &expected);
     let outcome = read(format!("starting\n{}", line.replace("0.25", "250ms")), "");
@@ -67,10 +82,10 @@ fn other_names_are_found_or_given_or_asked_for() {
 #[test]
 fn own_lines_whose_times_need_help_get_one_question() {
     let lines = |time: &str| B.replace("1797970504", time).replace('}', "}\n").repeat(50);
-    assert_unread(lines("\"2026-12-22 21:15:04\""), "", &["Line 1", "no zone", "--timezone"]);
+    assert_unread(lines("\"2026-12-22 21:15:04\""), "", &["Line 1", "no time zone", "--timezone"]);
     assert_eq!(events(lines("\"2026-12-22 21:15:04\""), "zone=+01:00"), [BOTH[1]; 50]);
     assert_unread(lines("86400"), "", &["seconds or milliseconds"]);
-    assert_unread(lines("20261222201504"), "", &["milliseconds after 2261 or microseconds"]);
+    assert_unread(lines("20261222201504"), "", &["milliseconds after 2261 or in microseconds"]);
 }
 
 #[test]

@@ -33,8 +33,8 @@ fn the_time_taken_is_found_where_each_server_writes_it() {
 
 #[test]
 fn a_log_that_does_not_show_its_time_taken_is_a_question() {
-    assert_unread(format!("{COMBINED}\n"), "", &["no time taken", "$request_time", "%D"]);
-    assert_unread(format!("{COMBINED} 81 4096\n"), "", &["no time taken", "--value"]);
+    assert_unread(format!("{COMBINED}\n"), "", &["no response time field", "$request_time", "%D"]);
+    assert_unread(format!("{COMBINED} 81 4096\n"), "", &["no response time field", "--value"]);
     assert_unread(format!("{COMBINED} 2\n{COMBINED} 0\n"), "", &["--unit"]);
     assert_unread("192.0.2.7:33 [22/Dec/2026:21:15:03.000] in shop/s1 0/0/5 212 --\n", "", &["HAProxy", "--timezone"]);
 }
@@ -102,6 +102,6 @@ fn a_format_that_gains_a_word_is_not_read_as_before() {
     ] {
         let outcome = read(log_of(COMBINED, &[old, old, new, &format!("{old} \"more\"")]), options);
         assert_eq!(values(&outcome), ["250"; 3], "{new}");
-        assert_rejected(&outcome, &["3 invalid_row: the line has not the form"]);
+        assert_rejected(&outcome, &["3 invalid_row: the line has a different format"]);
     }
 }

@@ -46,15 +46,15 @@ fn what_a_spreadsheet_saves_in_its_own_encoding_is_read_with_a_warning() {
 #[test]
 fn what_could_be_two_things_is_a_question() {
     let table = |time: &str, value: &str| format!("app;time;latency_ms\na;{time};{value}\n");
-    assert_unread(table("2026-12-22 20:15:03", "1"), "", &["Line 2", "no zone", "--timezone"]);
-    assert_unread(table("01/02/2026 20:15", "1"), "zone=UTC", &["the day or with the month", "--date-order"]);
+    assert_unread(table("2026-12-22 20:15:03", "1"), "", &["Line 2", "no time zone", "--timezone"]);
+    assert_unread(table("01/02/2026 20:15", "1"), "zone=UTC", &["the day or the month", "--date-order"]);
     assert_unread(table("1,79797E+12", "1"), "", &["last digits"]);
     assert_unread(table("1797970503", "1.234"), "", &["\"1.234\"", "thousands", "--decimal"]);
     assert_eq!(events(table("1797970503", "1.234"), "decimal=comma"), ["a 2026-12-22T20:15:03.000Z 1234"]);
     for separator in ["\t", "|"] {
         assert_unread(table("1797970503", "1.020").replace(';', separator), "", &["thousands", "--decimal"]);
     }
-    assert_unread("app,time,latency\na,1797970503,5\n", "", &["unit latency", "--unit"]);
+    assert_unread("app,time,latency\na,1797970503,5\n", "", &["unit of latency", "--unit"]);
     assert_unread("time,latency_ms\n1797970503,5\n", "", &["the app", "--fixed-app"]);
     assert_unread("app,time,rt_ms,rt_ms\na,1797970503,5,6\n", "", &["several columns"]);
     assert_unread("a,1797970503,5\nb,1797970503,5\n", "", &["no header", "--value 3"]);
@@ -90,12 +90,12 @@ fn a_bad_row_is_refused_alone_with_its_cause_and_its_own_number() {
     assert_rejected(
         &outcome,
         &[
-            "6 invalid_row: the row has 5 cells",
+            "6 invalid_row: the row has 5 columns",
             "7 missing_response_time: latency_ms is missing",
             "8 missing_app_id",
-            "9 invalid_row: a quote",
-            "11 bad_app_id",
-            "14 invalid_row: the row has 3 of",
+            "9 invalid_row: the row has an unclosed quote",
+            "11 bad_app_id: app \"a b\" contains a control character",
+            "14 invalid_row: the row has only 3 of",
         ],
     );
 }
@@ -114,7 +114,7 @@ fn tools_are_known_by_their_columns() {
     assert_events(jmeter, "", &["Home 2026-12-22T20:15:03.123Z 120"]);
     assert_eq!(
         read([header, jmeter].concat(), "").said,
-        "JMeter: app from label, time from timeStamp, response time from elapsed in ms"
+        "JMeter (app: label; timestamp: timeStamp; response time: elapsed in ms)"
     );
     let k6 = "metric_name,timestamp,metric_value,name\nvus,1797970503,1.000000,\nhttp_req_duration,1797970503,12.750000,cart\n";
     assert_events(k6, "", &["cart 2026-12-22T20:15:03.000Z 12.75"]);
