@@ -16,7 +16,7 @@ pub struct Setting {
     pub name: &'static str,
     /// What it does, in a sentence or two.
     pub what: &'static str,
-    /// The reasons for the default and the limits.
+    /// The reasons for the default and the limits, in full sentences; empty if there is nothing to add.
     pub why: &'static str,
     /// Describes the default if it is empty.
     pub empty_default: &'static str,
@@ -74,29 +74,29 @@ impl Setting {
         }
     }
 
-    /// Describes the valid values.
+    /// Describes the valid values; empty for a setting that accepts any text.
     pub fn limit(&self) -> String {
         let durations = |range: &RangeInclusive<Duration>| {
             format!("{} to {}", format_duration(*range.start()), format_duration(*range.end()))
         };
         match &self.kind {
-            Kind::Text(_) => "a text that is not empty".into(),
-            Kind::File(_) => "the name of a file in PEM".into(),
+            Kind::Text(_) => String::new(),
+            Kind::File(_) => "the path of a PEM file".into(),
             Kind::Secret(_) => {
-                format!("a secret of at least {SECRET_LENGTH_MIN} printable ASCII characters, without blanks")
+                format!("a secret of at least {SECRET_LENGTH_MIN} printable ASCII characters, without spaces")
             }
             Kind::Switch(_) => "`true` or `false`".into(),
             Kind::Dialled(_) => "`host:port`".into(),
-            Kind::Count(_, range) => format!("a whole number from {} to {}", range.start(), range.end()),
-            Kind::Address(_) => "`host:port`; port 0 takes a free one".into(),
-            Kind::Addresses(_) => "a list of `host:port`".into(),
-            Kind::Origins(_) => "a list of origins like `https://example.com:8443`, or `*` for all".into(),
+            Kind::Count(_, range) => format!("an integer from {} to {}", range.start(), range.end()),
+            Kind::Address(_) => "`host:port` (port 0 selects a free port)".into(),
+            Kind::Addresses(_) => "a list of `host:port` addresses".into(),
+            Kind::Origins(_) => "a list of origins such as `https://example.com:8443`, or `*` for any origin".into(),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
             Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
             Kind::Bytes(_, range) => {
                 format!("a size from {} to {}", format_bytes(*range.start()), format_bytes(*range.end()))
             }
-            Kind::Integer(_, range) => format!("a whole number from {} to {}", range.start(), range.end()),
+            Kind::Integer(_, range) => format!("an integer from {} to {}", range.start(), range.end()),
             Kind::Ratio(_, range) => format!("a number from {} to {}", range.start(), range.end()),
         }
     }
@@ -142,9 +142,13 @@ impl Setting {
         if self.is_list() {
             return self.set_list(config, values);
         }
+        let expected = || match self.kind {
+            Kind::Text(_) => "a non-empty value".to_owned(),
+            _ => self.limit(),
+        };
         match values {
-            [text] => self.set_one(config, text.trim()).ok_or_else(|| format!("takes {}", self.limit())),
-            _ => Err(format!("takes one value: {}", self.limit())),
+            [text] => self.set_one(config, text.trim()).ok_or_else(|| format!("expected {}", expected())),
+            _ => Err(format!("expected {}, not a list", expected())),
         }
     }
 
@@ -188,7 +192,7 @@ fn within<T: PartialOrd>(value: T, range: &RangeInclusive<T>) -> Option<T> {
 fn member_address(text: &str) -> Result<String, String> {
     match port(text) {
         Some(1..) => Ok(text.to_owned()),
-        _ => Err(format!("{text:?} is not host:port, such as 10.0.0.5:3601")),
+        _ => Err(format!("{text:?} is not a valid address; expected host:port, such as 10.0.0.5:3601")),
     }
 }
 
@@ -202,7 +206,9 @@ fn origin(text: &str) -> Result<String, String> {
             let own_port = if scheme == "https" { ":443" } else { ":80" };
             Ok(lower.strip_suffix(own_port).unwrap_or(&lower).to_owned())
         }
-        _ => Err(format!("{text:?} is not an origin like https://example.com:8443, without a path, nor *")),
+        _ => Err(format!(
+            "{text:?} is not a valid origin; expected * or a URL without a path, such as https://example.com:8443"
+        )),
     }
 }
 

@@ -20,332 +20,350 @@ const _: () = assert!(SEGMENT_BYTES_MIN / 4 >= hourmark_model::format::ENTRY_BYT
 pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "data_dir",
-        what: "The directory that holds the node's identity, log and rollups. Created when missing; used by one process at a time.",
-        why: "a directory below the working directory needs no rights and is easy to find; a service names one that outlives it",
+        what: "Directory for the node's identity, log and rollups. It is created if it does not exist. Each node needs \
+               its own directory.",
+        why: "The default is relative to the working directory, so it needs no special permissions and is easy to \
+              find. For a service, set a persistent location.",
         empty_default: "",
         is_basic: true,
         kind: Kind::Text(|config| &mut config.data_dir),
     },
     Setting {
         name: "http_addr",
-        what: "Address for clients: events, queries, metrics, and the dashboard. With 0.0.0.0 the \
-               node listens on every interface, and others are told the host of `cluster_addr`.",
-        why: "loopback, because a cluster without keys is open to all who reach it; 3600 is the seconds of an hour",
+        what: "Address to listen on for clients: events, queries, metrics and the dashboard. With 0.0.0.0, the node \
+               listens on all interfaces and advertises the host of its cluster address.",
+        why: "The default is a loopback address because a cluster without API keys is open to anyone who can reach it. \
+              Port 3600 is the number of seconds in an hour.",
         empty_default: "",
         is_basic: true,
         kind: Kind::Address(|config| &mut config.http_addr),
     },
     Setting {
         name: "cluster_addr",
-        what: "Address for the other nodes, which connect to it exactly as it is written here, unless there is an \
-               `advertise_cluster_addr`.",
-        why: "loopback for a first try; on several machines it must be an address that the others reach, so 0.0.0.0 is refused",
+        what: "Address to listen on for other nodes. They connect to exactly this address, unless \
+               `advertise_cluster_addr` is set.",
+        why: "The default works for nodes on one machine. Across machines, use an address that the other nodes can \
+              reach. 0.0.0.0 is rejected unless `advertise_cluster_addr` is set.",
         empty_default: "",
         is_basic: true,
         kind: Kind::Address(|config| &mut config.cluster_addr),
     },
     Setting {
         name: "join",
-        what: "Cluster addresses of members of the cluster to join; one that answers is enough. If several new nodes \
-               get the same list with the addresses of all of them, they create one cluster together. A node that \
-               already belongs to a cluster returns to it.",
-        why: "without it, a new directory starts a cluster of its own, which is the shortest way to a first answer",
-        empty_default: "none: a fresh node starts its own cluster",
+        what: "Cluster addresses of existing nodes to join. One reachable node is enough. To create a cluster, give \
+               all new nodes the same list of all their addresses. A node that already belongs to a cluster rejoins \
+               that cluster.",
+        why: "Without this setting, a node with an empty data directory creates a single-node cluster, which is the \
+              quickest way to get started.",
+        empty_default: "none; a new node creates its own cluster",
         is_basic: true,
         kind: Kind::Addresses(|config| &mut config.join),
     },
     Setting {
         name: "node_name",
-        what: "The name of this node in status and logs.",
-        why: "the port tells the nodes of one machine apart",
-        empty_default: "the name it had before; at first `node-` and the port of `http_addr`",
+        what: "Name of this node in status output and logs.",
+        why: "The default name includes the port so that nodes on the same machine have different names.",
+        empty_default: "the previous name, or `node-` plus the HTTP port for a new node",
         is_basic: true,
         kind: Kind::Text(|config| &mut config.node_name),
     },
     Setting {
         name: "advertise_http_addr",
-        what: "The address at which clients reach this node, if it is not the one that it listens on, as in a \
-               container. `status` and `verify` ask it there.",
-        why: "most nodes are reached where they listen",
-        empty_default: "that of `http_addr`",
+        what: "Address at which clients reach this node. Set it if that differs from the listen address, for example \
+               in a container. `hourmark status` and `hourmark verify` connect to this address.",
+        why: "Most nodes are reachable at their listen address and do not need this setting.",
+        empty_default: "derived from `http_addr`",
         is_basic: false,
         kind: Kind::Dialled(|config| &mut config.advertise_http_addr),
     },
     Setting {
         name: "advertise_cluster_addr",
-        what: "The address at which other nodes reach this one, if it is not the one that it listens on. It is the one \
-               to name in `join`. With it, `cluster_addr` may be 0.0.0.0.",
-        why: "most nodes are reached where they listen",
+        what: "Address at which other nodes reach this node. Set it if that differs from the listen address, and use \
+               it in the `join` lists of other nodes. When it is set, `cluster_addr` can be 0.0.0.0.",
+        why: "Most nodes are reachable at their listen address and do not need this setting.",
         empty_default: "`cluster_addr`",
         is_basic: false,
         kind: Kind::Dialled(|config| &mut config.advertise_cluster_addr),
     },
     Setting {
         name: "founding_wait",
-        what: "How long a node with an empty directory and without `join` listens before it creates a cluster. If nodes \
-               of another cluster call it meanwhile, it has lost its data, and stops. If they do later, while it is \
-               still alone, it takes no events. `off`: it minds neither.",
-        why: "nodes call a member that is away at least once a second",
+        what: "How long a node with an empty data directory and no `join` list waits before it creates a cluster. If \
+               nodes of an existing cluster connect during this time, the node assumes that it has lost its data, and \
+               stops. If they connect later, while the node is still the only member of its cluster, the node rejects \
+               events. Set to `off` to skip both checks.",
+        why: "The default is long enough because nodes try to connect to a missing member at least once per second.",
         empty_default: "",
         is_basic: false,
         kind: Kind::DurationOrOff(|config| &mut config.founding_wait, SECOND..=HOUR),
     },
     Setting {
         name: "tls_cert",
-        what: "The certificate of the HTTP port, followed by any intermediate ones. With it the port speaks TLS. This \
-               file and the other five are read again within two seconds when they change.",
-        why: "none, because only the operator can make clients trust one",
-        empty_default: "none: plain HTTP",
+        what: "Certificate for the HTTP port, followed by any intermediate certificates. Setting it enables HTTPS. All \
+               certificate, key and CA files are reloaded within two seconds of a change.",
+        why: "There is no default certificate, because only the operator can make clients trust one.",
+        empty_default: "none; plain HTTP",
         is_basic: false,
         kind: Kind::File(|config| &mut config.tls_cert),
     },
     Setting {
         name: "tls_key",
-        what: "The private key of `tls_cert`, without a passphrase.",
-        why: "as for `tls_cert`",
+        what: "Private key for `tls_cert`. The key must not have a passphrase.",
+        why: "",
         empty_default: "none",
         is_basic: false,
         kind: Kind::File(|config| &mut config.tls_key),
     },
     Setting {
         name: "tls_client_ca",
-        what: "With it, a client of the HTTP port must show a certificate that one of these CAs has signed, besides its \
-               key.",
-        why: "none, because keys are enough for most",
-        empty_default: "none: clients need no certificate",
+        what: "Certificate authorities (CAs) for client certificates. If set, clients of the HTTP port must present a \
+               certificate signed by one of these CAs, in addition to their API key.",
+        why: "API keys alone are enough for most deployments.",
+        empty_default: "none; clients need no certificate",
         is_basic: false,
         kind: Kind::File(|config| &mut config.tls_client_ca),
     },
     Setting {
         name: "allow_plain_http",
-        what: "Whether an HTTP port with `tls_cert` also takes plain text, for the time in which clients are moved to \
-               https.",
-        why: "keys and events would travel in the open unnoticed",
+        what: "Also accept plain HTTP on a port that has `tls_cert`. Enable this only while you migrate clients to \
+               HTTPS.",
+        why: "This is disabled by default because API keys and events could travel unencrypted without anyone \
+              noticing.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Switch(|config| &mut config.allow_plain_http),
     },
     Setting {
         name: "cluster_ca",
-        what: "The CAs that sign the certificates of this cluster's nodes, and of nobody else. Once all nodes have it, \
-               they talk by mutual TLS only, and a new node needs a `join_token`.",
-        why: "as for `tls_cert`",
-        empty_default: "none: nodes talk in plain text",
+        what: "Certificate authorities (CAs) that sign the certificates of this cluster's nodes. Do not use these CAs \
+               for anything else. Once all nodes have this setting, they communicate only over mutual TLS, and a new \
+               node needs a `join_token`.",
+        why: "There is no default CA, because only the operator can decide which certificates to trust.",
+        empty_default: "none; traffic between nodes is not encrypted",
         is_basic: false,
         kind: Kind::File(|config| &mut config.cluster_ca),
     },
     Setting {
         name: "cluster_cert",
-        what: "This node's certificate for other nodes. Its first DNS name is what the cluster knows the node by, so a \
-               new certificate must have that name, too.",
-        why: "one certificate can serve both ports, unless that of the HTTP port is from a public CA",
+        what: "Certificate that this node presents to other nodes. The cluster identifies the node by the first DNS \
+               name in the certificate, so a renewed certificate must keep that name.",
+        why: "One certificate can serve both ports. Set a separate one if the HTTP certificate comes from a public CA.",
         empty_default: "`tls_cert`",
         is_basic: false,
         kind: Kind::File(|config| &mut config.cluster_cert),
     },
     Setting {
         name: "cluster_key",
-        what: "The private key of `cluster_cert`.",
-        why: "as for `cluster_cert`",
+        what: "Private key for `cluster_cert`.",
+        why: "",
         empty_default: "`tls_key`",
         is_basic: false,
         kind: Kind::File(|config| &mut config.cluster_key),
     },
     Setting {
         name: "join_token",
-        what: "What `hourmark join-token` has printed. A new node needs it once, to enter a cluster whose nodes have \
-               certificates.",
-        why: "nodes that create a cluster together need none",
+        what: "Token printed by `hourmark join-token`. A new node needs it once, to join a cluster that uses mutual \
+               TLS.",
+        why: "Nodes that create a cluster together do not need a token.",
         empty_default: "none",
         is_basic: false,
         kind: Kind::Secret(|config| &mut config.join_token),
     },
     Setting {
         name: "admin_key",
-        what: "An admin key that only this node accepts. The node is closed with it from its first moment, whatever \
-               keys the cluster has. It is also the way back in when all admin keys are lost or have expired. Other \
-               users of a machine can see flags: give it in the variable or the file.",
-        why: "none, so that a first try needs no key",
+        what: "Admin API key that only this node accepts. If set, the node requires authentication from startup, even \
+               if the cluster has no API keys. Use it to regain access when all admin keys are lost or expired. Set it \
+               in the environment or the configuration file, because other users of the machine can see flags.",
+        why: "There is no default key, so that you can try Hourmark without authentication.",
         empty_default: "none",
         is_basic: false,
         kind: Kind::Secret(|config| &mut config.admin_key),
     },
     Setting {
         name: "apps_max",
-        what: "Apps of the cluster beyond which this node refuses requests with new ones, with 429 `too_many_apps`. \
-               Each node can \
-               exceed it by a sixteenth, and by what it takes in within the same seconds as others.",
-        why: "far above real use, but reached within minutes if names contain ids. A node keeps some 26 bytes for each \
-               app that it has seen",
+        what: "Maximum number of apps in the cluster. At the limit, this node rejects requests that contain new apps \
+               with 429 `too_many_apps`. The limit is approximate: each node can exceed it by one sixteenth, plus the \
+               apps that it accepts within the same few seconds as other nodes.",
+        why: "The default is far above normal use, but app names that contain IDs can reach it within minutes. A node \
+              keeps about 26 bytes for each app that it has seen.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Count(|config| &mut config.apps_max, 1..=1_000_000_000),
     },
     Setting {
         name: "cors_origins",
-        what: "Origins of web pages that may ask and send events from a browser. No page of another origin may erase, or change \
-               the cluster.",
-        why: "none, because any page that somebody opens could otherwise reach a node on their machine or network",
+        what: "Origins of web pages that may query and send events from a browser (CORS). Pages of other origins can \
+               never erase data or change the cluster, even if they are listed here.",
+        why: "No origin is allowed by default. Otherwise, any web page could reach a node on its visitor's machine or \
+              network.",
         empty_default: "none",
         is_basic: false,
         kind: Kind::Origins(|config| &mut config.cors_origins),
     },
     Setting {
         name: "max_future",
-        what: "How far ahead of this node's clock an event may be; later ones are refused with `timestamp_in_future`.",
-        why: "clocks of services differ by seconds; an event of an hour that has not begun is a mistake of its \
-              sender. `off` is for replaying generated data: such events are then counted, but never seal another \
-              app's hour",
+        what: "How far an event's timestamp can be ahead of this node's clock. Later events are rejected with \
+               `timestamp_in_future`.",
+        why: "The clocks of services normally differ by seconds, so an event far in the future indicates a problem at \
+              the sender. Use `off` to replay generated data. Future events are then counted, but they never seal \
+              another app's hour.",
         empty_default: "",
         is_basic: true,
         kind: Kind::DurationOrOff(|config| &mut config.max_future, Duration::ZERO..=CENTURIES),
     },
     Setting {
         name: "event_age_max",
-        what: "How old an event may be by this node's clock; older ones are refused with `timestamp_out_of_range`.",
-        why: "old events go to their hours, so history can be loaded at any time; a limit protects against senders \
-              with wrong clocks",
+        what: "Maximum age of an event, by this node's clock. Older events are rejected with `timestamp_out_of_range`. \
+               Set it to protect against senders with wrong clocks.",
+        why: "There is no limit by default, so you can import history at any time. Old events are added to the hours \
+              in which they happened.",
         empty_default: "",
         is_basic: false,
         kind: Kind::DurationOrOff(|config| &mut config.event_age_max, HOUR..=CENTURIES),
     },
     Setting {
         name: "lateness",
-        what: "How long after its end an hour stays `open`. Later events are counted, too: they make the hour \
-               `amended`. Fixed when the cluster is created; nodes that join ignore it.",
-        why: "most events arrive within minutes, and an hour later few readers still wait for more",
+        what: "How long an hour stays `open` after it ends. Later events are still counted, and mark the hour as \
+               `amended`. Fixed when the cluster is created; joining nodes ignore it.",
+        why: "Most events arrive within minutes, and few users wait longer than an hour for final results.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.lateness, Duration::ZERO..=MONTH),
     },
     Setting {
         name: "partitions",
-        what: "Number of partitions of the log, among which apps are divided. Fixed when the cluster is created; \
-               nodes that join ignore it.",
-        why: "one for each node of a three-node cluster. Each further one makes entries smaller and costs CPU time. \
-              A partition handles some ten million events a second, so more are only needed if more than three nodes \
-              are to lead. `dev` and `bench --spawn` create a single one if there are fewer cores than leaders",
+        what: "Number of log partitions among which apps are divided. Increase it only if more than three nodes should \
+               be leaders. Fixed when the cluster is created; joining nodes ignore it.",
+        why: "The default is one partition for each node of a three-node cluster. One partition handles about ten \
+              million events per second. Each additional partition makes log entries smaller and costs CPU time. \
+              `hourmark dev` and `hourmark bench --spawn` create a single partition if the machine has fewer cores \
+              than there would be leaders.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Integer(|config| &mut config.partitions, 1..=1024),
     },
     Setting {
         name: "replication_factor",
-        what: "Number of nodes that keep a copy of each partition, if there are that many. Fixed when the cluster is \
-               created.",
-        why: "with three, any one node can be lost without losing events or service; an even number costs more and \
-              is no safer",
+        what: "Number of nodes that keep a copy of each partition. A cluster with fewer nodes keeps a copy on every \
+               node. Fixed when the cluster is created.",
+        why: "With three copies, any one node can fail without data loss or downtime. An even number costs more than \
+              the odd number below it and tolerates no more failures.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Integer(|config| &mut config.replication_factor, 1..=7),
     },
     Setting {
         name: "relative_accuracy",
-        what: "Limit for the relative error of a quantile: 0.01 is 1 %. Count, sum, average, minimum and maximum are \
-               exact. Fixed when the cluster is created.",
-        why: "1 % is far below the noise of response times, and a sketch of 1 % covers 1 ns to three years without \
-              merging its buckets, which a finer one could not",
+        what: "Maximum relative error of percentiles: 0.01 means 1%. Count, sum, average, minimum and maximum are \
+               always exact. Fixed when the cluster is created.",
+        why: "1% is far below the natural variation of response times. It is also the minimum: a sketch with 1% \
+              accuracy covers 1 ns to three years without merging buckets, which a finer sketch could not.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Ratio(|config| &mut config.relative_accuracy, 0.01..=0.1),
     },
     Setting {
         name: "memory_max",
-        what: "The memory that the node sizes its caches and buffers for, however many rollups it stores: an import is \
-               slowed down to stay within it. It is a budget, not a limit that ends the process: with all buffers for \
-               requests and answers full at once, a node takes more.",
-        why: "enough for the running hour of 100,000 apps; with more apps, more memory saves writing them at each checkpoint",
+        what: "Memory budget from which the node sizes its caches and buffers, regardless of how many rollups it \
+               stores. Imports are slowed down to stay within the budget. This is not a hard limit: the node uses more \
+               if all request and response buffers are full at the same time. Increase it if more than 100,000 apps \
+               are active.",
+        why: "The default holds the current hour of 100,000 apps. With more apps, a larger budget avoids flushing them \
+              at every checkpoint.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.memory_max, 256 * MIB..=128 * GIB),
     },
     Setting {
         name: "body_bytes_max",
-        what: "Largest body of one request, after decompression; larger ones are refused with 413.",
-        why: "some 190,000 events; larger bodies gain no speed and hold memory longer. At least two lines of the longest kind",
+        what: "Maximum size of a request body after decompression. Larger bodies are rejected with 413.",
+        why: "The default holds about 190,000 events. Larger bodies are no faster and occupy memory for longer. The \
+              minimum fits two lines of the maximum length.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.body_bytes_max, 2 * MIB..=GIB),
     },
     Setting {
         name: "inflight_bytes_max",
-        what: "Memory for all requests in progress. If it is used up, further requests are refused with 429 and \
-               `Retry-After`. If it is nearly used up, events for a partition that does not answer are refused with \
-               503, so that others have room.",
-        why: "half of `memory_max`, which it follows unless it is set: enough for many large bodies at once",
+        what: "Memory for all requests in flight. When it is full, further requests are rejected with 429 and \
+               `Retry-After`. When it is nearly full, events for an unresponsive partition are rejected with 503, to \
+               leave memory for the other partitions. If not set, it is half of `memory_max`.",
+        why: "The default is enough for many large requests at the same time.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.inflight_bytes_max, 2 * MIB..=64 * GIB),
     },
     Setting {
         name: "request_deadline",
-        what: "How long events may wait for a leader and a majority before their request is refused with 503.",
-        why: "longer than an election, shorter than the timeouts of most clients",
+        what: "How long a write can wait for a leader and a majority of replicas before it fails with 503.",
+        why: "The default is longer than a leader election and shorter than the timeouts of most clients.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.request_deadline, SECOND..=Duration::from_secs(300)),
     },
     Setting {
         name: "checkpoint_interval",
-        what: "How often an aggregator writes its progress into the log, when there is any.",
-        why: "a new leader has to aggregate at most two seconds of events again (six with tens of thousands of apps, \
-              because each app of a checkpoint costs time); longer intervals save little",
+        what: "How often an aggregator records its progress in the log, if it has made any.",
+        why: "With the default, a new leader aggregates at most two seconds of events again. With tens of thousands of \
+              apps this grows to six seconds, because each app in a checkpoint costs time. Longer intervals save \
+              little.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
     },
     Setting {
         name: "write_out_interval",
-        what: "How often changed rollups are written to the store. Until then, the log keeps the events that they \
-               were made of.",
-        why: "a row that changes all the time is written once a minute; in return, a restart reads a minute of the log",
+        what: "How often changed rollups are flushed to the store. Until then, their events stay in the log. A shorter \
+               interval makes restarts faster but writes more to disk.",
+        why: "With the default, a rollup that changes constantly is written once a minute, and a restart replays one \
+              minute of the log.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.write_out_interval, Duration::from_millis(100)..=HOUR),
     },
     Setting {
         name: "segment_bytes",
-        what: "Size of a log file. The log grows and shrinks by whole files.",
-        why: "large enough that files are rarely created, small enough that space is soon free again; a quarter of \
-              it must hold the largest entry",
+        what: "Size of each log file. The log grows and shrinks by whole files.",
+        why: "The default is large enough that files are rarely created, and small enough that disk space is freed \
+              quickly. The minimum is four times the size of the largest log entry.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.segment_bytes, SEGMENT_BYTES_MIN..=GIB),
     },
     Setting {
         name: "log_bytes_max",
-        what: "Size of the log beyond which old entries are removed early, after their rollups were written to the \
-               store ahead of time. The log only grows beyond it while a partition has no leader or a replica cannot \
-               follow.",
-        why: "minutes of events at full load, so that rollups are rarely written early; small compared with any disk",
+        what: "Log size above which rollups are flushed early, so that old log entries can be removed. The log exceeds \
+               this size only while a partition has no leader or a replica cannot keep up.",
+        why: "The default holds minutes of events at full load, so early flushes are rare, and it is small compared \
+              with any disk.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
     },
     Setting {
         name: "wait_for_all",
-        what: "How long a restarted node waits until every other member has said that its data is the newest. Set it \
-               where machines or disks are restored from snapshots: unlike a copied directory, such a node cannot \
-               notice by itself that it has forgotten acked events.",
-        why: "off, because while one node is away, a second one that restarts would keep the cluster waiting for so long",
+        what: "How long a restarted node waits for all other members to confirm that its data is up to date. Set it if \
+               machines or disks can be restored from snapshots. A node detects a copied data directory by itself, but \
+               it cannot detect that a snapshot lacks acknowledged events.",
+        why: "This is off by default because it reduces availability: while one node is down, restarting a second node \
+              would block the cluster for this long.",
         empty_default: "",
         is_basic: false,
         kind: Kind::DurationOrOff(|config| &mut config.wait_for_all, SECOND..=CENTURIES),
     },
     Setting {
         name: "replace_after",
-        what: "How long a node may be silent before its replicas are created again on other nodes, if there are \
-               enough. `off`: never.",
-        why: "longer than a restart or an upgrade, shorter than the time in which a second failure is likely; a node \
-              that returns gets replicas again",
+        what: "How long a node can be unreachable before its replicas are recreated on other nodes, if there are \
+               enough of them. Set to `off` to never move replicas for this reason.",
+        why: "The default is longer than a restart or an upgrade, and short enough that a second failure in that time \
+              is unlikely. A node that returns receives replicas again.",
         empty_default: "",
         is_basic: false,
         kind: Kind::DurationOrOff(|config| &mut config.replace_after, Duration::from_secs(5)..=CENTURIES),
     },
     Setting {
         name: "heartbeat_interval",
-        what: "How often a leader sends heartbeats to its followers.",
-        why: "several fit into the shortest election timeout, so one lost heartbeat changes nothing",
+        what: "How often a leader sends heartbeats to its followers. Must be less than half of `election_timeout_min`.",
+        why: "Several heartbeats fit into the shortest election timeout, so one lost heartbeat has no effect.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
@@ -355,17 +373,22 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "election_timeout_min",
-        what: "A follower stands for election when its leader's lease is over, and then a time that it draws between \
-               this and `election_timeout_max`. It takes seven eighths of both: the rest is for the election.",
-        why: "above the pauses of a busy machine, low enough that writes go on within two seconds of a leader's death",
+        what: "Minimum election timeout. A follower that stops hearing from its leader waits for the leader's lease to \
+               expire, plus a random time between this value and `election_timeout_max`. It starts an election after \
+               seven eighths of that total, which leaves the rest for the election itself. Increase both timeouts if \
+               slow machines or networks cause unnecessary elections.",
+        why: "The default is longer than the pauses of a busy machine, and short enough that writes resume within two \
+              seconds of a leader failure.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(|config| &mut config.election_timeout_min, Duration::from_millis(50)..=MINUTE),
     },
     Setting {
         name: "election_timeout_max",
-        what: "The longest time that a follower draws, and the length of a leader's lease.",
-        why: "the spread lets one candidate win before the next stands",
+        what: "Maximum election timeout, and the duration of a leader's lease. Must be at least 1.5 times \
+               `election_timeout_min`.",
+        why: "The gap between the minimum and the maximum lets one candidate win before the next one starts an \
+              election.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
@@ -375,27 +398,30 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "cache_bytes",
-        what: "Memory for answers to repeated questions; 0 is none.",
-        why: "an eighth of `memory_max`, which it follows unless it is set: room for some twenty thousand rollups and as \
-              many finished answers",
+        what: "Memory for caching query results. Set to 0 to disable the cache. If not set, it is one eighth of \
+               `memory_max`.",
+        why: "The default holds about 20,000 rollups and as many complete responses.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Bytes(|config| &mut config.cache_bytes, 0..=64 * GIB),
     },
     Setting {
         name: "threads",
-        what: "Threads that serve requests and replicate the log; 0 is one for each core.",
-        why: "work that blocks or takes long has its own threads; nodes that share a machine should share its cores, \
-              as those of `dev` and `bench --spawn` do",
+        what: "Number of threads that serve requests and replicate the log. 0 means one per CPU core. Reduce it if \
+               several nodes share a machine.",
+        why: "Blocking and long-running work has its own threads. `hourmark dev` and `hourmark bench --spawn` divide \
+              the cores among their nodes.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Integer(|config| &mut config.threads, 0..=1024),
     },
     Setting {
         name: "log_filter",
-        what: "Which messages are logged to stderr, in the syntax of RUST_LOG: `warn`, `info,cluster=debug`. \
-               `history=debug` adds what happens to each log entry; releases have no messages below `debug`.",
-        why: "shows elections, joins and refusals, nothing for single requests, and only warnings of libraries",
+        what: "Which messages to log to stderr, in RUST_LOG syntax, such as `warn` or `info,cluster=debug`. \
+               `history=debug` also logs what happens to each log entry. Release builds have no messages below the \
+               `debug` level.",
+        why: "The default logs elections, joins and rejections. It logs nothing for individual requests, and only \
+              warnings from libraries.",
         empty_default: "",
         is_basic: false,
         kind: Kind::Text(|config| &mut config.log_filter),

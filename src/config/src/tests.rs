@@ -94,11 +94,12 @@ fn a_file_that_is_missing_or_not_toml_is_refused() {
 fn a_wrong_value_names_setting_value_origin_and_what_is_taken() {
     assert_eq!(
         refusal(&[("max_future", "10")]),
-        "max_future = \"10\" (from --max-future): takes a duration from 0s to 100000d, or `off`"
+        "max_future = \"10\" (from --max-future): expected a duration from 0s to 100000d, or `off`"
     );
     let environment = |name: &str| (name == "HOURMARK_PARTITIONS").then(|| "0".to_owned());
     let message = Config::load(&Flags::new(), environment, None).unwrap_err().to_string();
-    assert_eq!(message, "partitions = \"0\" (from HOURMARK_PARTITIONS): takes a whole number from 1 to 1024");
+    assert_eq!(message, "partitions = \"0\" (from HOURMARK_PARTITIONS): expected an integer from 1 to 1024");
+    assert_eq!(refusal(&[("data_dir", "")]), "data_dir = \"\" (from --data-dir): expected a non-empty value");
     for (name, value) in [
         ("http_addr", "3600"),
         ("http_addr", "http://127.0.0.1:3600"),
@@ -120,13 +121,13 @@ fn a_wrong_value_names_setting_value_origin_and_what_is_taken() {
 fn settings_that_do_not_go_together_are_refused() {
     let wrong = [
         (vec![("http_addr", "127.0.0.1:1"), ("cluster_addr", "127.0.0.1:1")], "different ports"),
-        (vec![("cluster_addr", "0.0.0.0:3601")], "other nodes dial"),
-        (vec![("cluster_addr", "[::]:3601")], "other nodes dial"),
-        (vec![("join", "127.0.0.1:3601")], "only this node itself"),
-        (vec![("inflight_bytes_max", "8MiB")], "raise the first"),
+        (vec![("cluster_addr", "0.0.0.0:3601")], "other nodes cannot connect"),
+        (vec![("cluster_addr", "[::]:3601")], "other nodes cannot connect"),
+        (vec![("join", "127.0.0.1:3601")], "lists only this node"),
+        (vec![("inflight_bytes_max", "8MiB")], "increase inflight_bytes_max"),
         (vec![("segment_bytes", "512MiB")], "shrink by whole files"),
-        (vec![("heartbeat_interval", "900ms")], "depose"),
-        (vec![("election_timeout_max", "700ms")], "splitting the vote"),
+        (vec![("heartbeat_interval", "900ms")], "trigger an election"),
+        (vec![("election_timeout_max", "700ms")], "split vote"),
     ];
     for (given, part) in wrong {
         let message = refusal(&given);
