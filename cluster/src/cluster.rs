@@ -14,6 +14,7 @@ use crate::status::Status;
 use bytes::Bytes;
 use cluster_base::environment::Environment;
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId, Term};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
@@ -243,7 +244,11 @@ impl Cluster {
             return Err(reason);
         }
         if !self.node.context.log.accepts_appends() {
-            return Err("the disk is full, or too many files are open: writes are refused until that ends".to_owned());
+            return Err(
+                "the disk is full or too many files are open, so writes are rejected; free some space or raise the \
+                 open file limit"
+                    .to_owned(),
+            );
         }
         let state = self.node.state();
         for partition in state.placed_on(self.node.id()) {
@@ -255,7 +260,9 @@ impl Cluster {
             }
         }
         match self.node.status().partitions.iter().find(|partition| partition.leader.is_none()) {
-            Some(partition) => Err(format!("partition {} has no leader with a majority behind it", partition.id)),
+            Some(partition) => {
+                Err(format!("partition {} has no leader, or a majority of its replicas is unreachable", partition.id))
+            }
             None => Ok(()),
         }
     }
@@ -283,7 +290,10 @@ impl Cluster {
         }
         self.node.end_tasks();
         if let Err(error) = self.node.incarnations.write(self.node.environment(), true).await {
-            tracing::warn!(%error, "what was seen of other nodes was not written");
+            tracing::warn!(
+                %error,
+                "cannot write the `incarnations` file, so an outdated copy of another node may go undetected"
+            );
         }
         for replica in replicas {
             self.node.take_replica(replica.inner.group.id());
@@ -299,13 +309,14 @@ impl Cluster {
         let others = view.all_voters().into_iter().filter(|node| *node != self.node.id() && self.node.has_space(*node));
         let best = others.max_by_key(|node| (view.matched.get(node).copied().flatten(), *node));
         if let Some(to) = best.filter(|_| view.is_leader) {
-            let group = replica.inner.group.id();
-            match replica.inner.group.transfer(to).await {
+            let transferred = replica.inner.group.transfer(to).await;
+            let (group, to) = (GroupLabel(replica.inner.group.id()), self.node.label(to));
+            match transferred {
                 Ok(()) => {
-                    tracing::info!(%group, %to, "handing leadership over");
+                    tracing::info!(%group, %to, "transferring leadership");
                     history::record(Observation::LeadershipTransferred);
                 }
-                Err(error) => tracing::info!(%group, %to, %error, "leadership was not handed over"),
+                Err(error) => tracing::info!(%group, %to, %error, "leadership was not transferred"),
             }
         }
     }
@@ -323,9 +334,9 @@ async fn wait_for_successor(replica: &Replica, deadline: Instant) {
         }
     };
     if timeout_at(deadline, led_elsewhere).await.is_err() {
-        let group: GroupId = replica.inner.group.id();
+        let group = GroupLabel(replica.inner.group.id());
         // This is normal where all nodes stop together, so it is no warning: clients try again.
-        tracing::info!(%group, "nobody took over in time; an election will decide");
+        tracing::info!(%group, "no other node took over leadership in time; the remaining nodes will hold an election");
     }
 }
 

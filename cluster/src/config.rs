@@ -153,27 +153,32 @@ impl Default for Config {
 impl Config {
     /// Checks every limit; the message names the setting and what is allowed.
     pub fn validate(&self) -> Result<(), String> {
+        // Operators cannot set `stall_timeout`, so the message gives its value instead of its name.
+        let election_limit = format!(
+            "election_timeout_max must be at most {:?}, which is the timeout for requests between nodes",
+            self.stall_timeout
+        );
         let rules = [
-            ((1..=PARTITIONS_MAX).contains(&self.partitions), "partitions must be 1 to 1024"),
-            ((1..=7).contains(&self.replication_factor), "replication_factor must be 1 to 7"),
-            (!self.heartbeat_interval.is_zero(), "heartbeat_interval must be above zero"),
+            ((1..=PARTITIONS_MAX).contains(&self.partitions), "partitions must be between 1 and 1024"),
+            ((1..=7).contains(&self.replication_factor), "replication_factor must be between 1 and 7"),
+            (!self.heartbeat_interval.is_zero(), "heartbeat_interval must be greater than zero"),
             (
                 self.heartbeat_interval * 2 < self.election_timeout_min,
-                "heartbeat_interval must be below half of election_timeout_min",
+                "heartbeat_interval must be less than half of election_timeout_min",
             ),
             (
                 self.election_timeout_min < self.election_timeout_max,
-                "election_timeout_min must be below election_timeout_max",
+                "election_timeout_min must be less than election_timeout_max",
             ),
-            (self.stall_timeout >= self.election_timeout_max, "stall_timeout must be at least election_timeout_max"),
-            (self.alive_timeout > self.report_interval, "alive_timeout must be above report_interval"),
+            (self.stall_timeout >= self.election_timeout_max, election_limit.as_str()),
+            (self.alive_timeout > self.report_interval, "alive_timeout must be greater than report_interval"),
             (
                 self.replace_after.is_none_or(|after| after >= self.alive_timeout),
                 "replace_after must be at least alive_timeout",
             ),
             (
                 (1..=PAYLOAD_BYTES_MAX).contains(&self.payload_bytes_max),
-                "payload_bytes_max must be 1 to 13631488 bytes",
+                "payload_bytes_max must be between 1 and 13631488 bytes",
             ),
             (
                 self.append_bytes_in_flight_max >= self.payload_bytes_max,
@@ -197,8 +202,14 @@ mod tests {
     }
 
     #[test]
+    fn an_election_timeout_that_is_too_long_is_rejected_with_its_limit() {
+        let config = Config { election_timeout_max: Duration::from_secs(4), ..Config::default() };
+        assert!(config.validate().unwrap_err().starts_with("election_timeout_max must be at most 3s,"));
+    }
+
+    #[test]
     fn a_heartbeat_too_slow_for_elections_is_refused() {
         let config = Config { heartbeat_interval: Duration::from_millis(300), ..Config::default() };
-        assert_eq!(config.validate().unwrap_err(), "heartbeat_interval must be below half of election_timeout_min");
+        assert_eq!(config.validate().unwrap_err(), "heartbeat_interval must be less than half of election_timeout_min");
     }
 }

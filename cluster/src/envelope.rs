@@ -21,8 +21,8 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(invalid),
-        Some((version, _)) => Err(invalid(format!("envelope of version {version}"))),
-        None => Err(invalid("empty envelope")),
+        Some((version, _)) => Err(invalid(format!("unsupported message version {version}"))),
+        None => Err(invalid("the message is empty")),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::log;
 use cluster_base::environment::is_exhausted;
+use cluster_base::label::GroupLabel;
 use cluster_base::{ClusterId, GroupId, NodeId, PartitionId};
 use std::io;
 
@@ -9,13 +10,13 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A setting is out of its bounds.
-    #[error("configuration: {0}")]
+    #[error("invalid configuration: {0}")]
     Config(String),
     /// Another process uses the data directory.
     #[error("the data directory is in use by another process")]
     InUse,
     /// The address cannot be listened on.
-    #[error("listening for other nodes on {address}")]
+    #[error("cannot listen for other nodes on {address}")]
     Listen {
         /// The address.
         address: String,
@@ -31,12 +32,12 @@ pub enum Error {
         source: io::Error,
     },
     /// The log does not open.
-    #[error("opening the log")]
+    #[error("cannot open the write-ahead log")]
     Log(#[from] log::Error),
     /// The data directory belongs to one cluster, the member to join to another. Use an empty directory to enter it.
     #[error(
-        "this data directory belongs to cluster {own}, but {address} is a member of cluster {other}: use an empty data \
-         directory to enter that one"
+        "this data directory belongs to cluster {own}, but {address} is a member of cluster {other}; check --join and \
+         --data-dir, or use a new data directory to join cluster {other}"
     )]
     OtherCluster {
         /// The cluster of the data directory.
@@ -50,7 +51,7 @@ pub enum Error {
     #[error("{0}")]
     Refused(String),
     /// This node was removed from the cluster.
-    #[error("node {node} has left cluster {cluster} and must not come back")]
+    #[error("this node (number {node}) was removed from cluster {cluster} and cannot rejoin with this data directory")]
     Left {
         /// The cluster.
         cluster: ClusterId,
@@ -59,8 +60,8 @@ pub enum Error {
     },
     /// The data directory holds a node's data, but not the file that says which node that was.
     #[error(
-        "this data directory holds a node's data ({held}) but no file `identity` that says whose: use an empty directory, \
-         or restore the file `identity`"
+        "this data directory contains a node's data ({held}), but its `identity` file is missing; restore that file, \
+         or use an empty directory"
     )]
     IdentityMissing {
         /// What was found, relative to the data directory.
@@ -68,14 +69,15 @@ pub enum Error {
     },
     /// The file that says which node this is cannot be read any more.
     #[error(
-        "{0}; without it this node must not go on under its id: restore the file from a copy of this very directory, or \
-         start with an empty data directory and --join a member, as a new node whose replicas are rebuilt from the others"
+        "{0}; the node cannot start without its identity. Either restore the file from a backup of this same \
+         directory, or start with an empty data directory and --join to add a new node, which copies its replicas from \
+         the other nodes"
     )]
     IdentityDamaged(String),
     /// The files of the data directory belong to different nodes.
     #[error(
-        "this data directory says that it is node {own_node} of cluster {own}, but its metadata is of node {node} of cluster \
-         {cluster}: use an empty directory, or restore the file `identity` that belongs to the rest"
+        "the `identity` file in this data directory belongs to node {own_node} of cluster {own}, but the metadata \
+         belongs to node {node} of cluster {cluster}; restore the matching `identity` file, or use an empty directory"
     )]
     Mixed {
         /// The cluster, by the file `identity`.
@@ -89,28 +91,29 @@ pub enum Error {
     },
     /// The log is gone, and with it this node's votes. Under its old id it could vote twice in one term.
     #[error(
-        "the log of this node is gone, and with it what it has promised to others: remove the whole data directory and \
-         enter the cluster again as a new node"
+        "this node's write-ahead log is missing, so it cannot safely rejoin the cluster. Check --data-dir and that \
+         all disks are mounted. If the log is lost, move the data directory aside and start with --join to add a new \
+         node"
     )]
     LogLost,
     /// The metadata is gone, and the log does not reach back far enough to rebuild it.
     #[error(
-        "the metadata of this node is gone and its log does not reach back to the beginning: remove the whole data \
-         directory and enter the cluster again as a new node"
+        "this node's `metadata` file is missing or outdated, and cannot be rebuilt from the write-ahead log; move the \
+         data directory aside and start with --join to add a new node"
     )]
     MetadataLost,
     /// A partition's store has lost entries that its log does not have any more, and no other node has a replica.
     #[error(
         "the store of partition {partition} has lost entries that are no longer in the log, and there is no other \
-         replica to rebuild it from: restore the data directories of all nodes from backups of one time, or send the events \
-         again to a new cluster"
+         replica to rebuild it from; restore the data directories of all nodes from backups taken at the same time, or \
+         resend the events to a new cluster"
     )]
     StoreLost {
         /// The partition.
         partition: PartitionId,
     },
     /// A group does not open.
-    #[error("opening group {group}")]
+    #[error("cannot open the replica of {}", GroupLabel(*group))]
     Open {
         /// The group.
         group: GroupId,
@@ -118,7 +121,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The node had to stop while it started.
-    #[error("the node stopped while it started: {0}")]
+    #[error("the node stopped during startup: {0}")]
     Stopped(String),
     /// Another node knows a newer state of this directory, or another process that runs as this node.
     #[error("{0}")]

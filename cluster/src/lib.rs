@@ -1,29 +1,31 @@
 //! A partitioned, Raft-replicated log of opaque bytes.
 //!
-//! What it promises: an append that was answered is fsynced on a majority of the partition's replicas and never lost. The entries
-//! of a partition have one order, the same on every replica. Term and node name a leadership, and no two are the same. A node that
-//! restarts comes back with its identity and its log. This crate handles bytes, partitions, offsets and terms; it does not look
-//! into the bytes.
+//! This crate handles partitions, offsets and terms, and never interprets the bytes of an entry. It guarantees that:
+//! - An acknowledged append is fsynced on a majority of the partition's replicas, and is never lost.
+//! - The entries of a partition have the same order on every replica.
+//! - A term and a node together identify a leadership uniquely.
+//! - A restarted node keeps its identity and its log.
 //!
 //! ```text
-//!   product ── append, call ──▶ router ──▶ leader's replica ── Raft ──▶ log (one per node, one fsync for all groups)
-//!                                                │ committed                 │ transport: entries, votes, snapshots
-//!                                                ▼                           ▼
-//!                                     StateMachine::apply on every replica of the partition
-//!
-//!   membership: group 0, of which every node is a member, decides which nodes there are and what each holds; the controller does it
+//!   application ── append, call ──▶ router ──▶ leader's replica ── Raft ──▶ log (one per node, one fsync for all groups)
+//!                                                    │ committed                 │ transport: entries, votes, snapshots
+//!                                                    ▼                           ▼
+//!                                         StateMachine::apply on every replica of the partition
 //! ```
 //!
-//! The modules from the top down; each uses only those below it:
+//! Every node is a member of Raft group 0, the metadata group. This group records which nodes exist and which partitions each node
+//! holds. The controller carries out these decisions.
 //!
-//! - `cluster`, `access`: the interface. `startup`: from a data directory to a running node.
-//! - `requests`: dispatches the requests of other nodes.
+//! The modules are listed from the top layer down. Each module uses only the modules below it.
+//!
+//! - `cluster`, `access`: the public interface. `startup`: turns a data directory into a running node.
+//! - `requests`: dispatches requests from other nodes.
 //! - `control`: admits nodes, opens and closes replicas, and changes the members and leaders of groups.
-//! - `router`: appends and calls to the right node.
-//! - `node`: the replicas of this node, and what it knows of the others (`status`).
-//! - `membership`: the metadata group's state, and how a node enters the cluster.
-//! - `partition`: a replica as leader and follower. `raft`: consensus, by openraft.
-//! - `envelope`, `message`, [`transport`]: how nodes talk to each other.
+//! - `router`: routes appends and calls to the right node.
+//! - `node`: this node's replicas, and its view of the other nodes (`status`).
+//! - `membership`: the metadata group's state, and how a node joins the cluster.
+//! - `partition`: a replica as leader and as follower. `raft`: consensus, implemented with openraft.
+//! - `envelope`, `message`, [`transport`]: communication between nodes.
 //! - [`log`]: the write-ahead log of all groups.
 //! - [`listener`]: accepts connections for all protocols. [`tls`]: certificates.
 //! - The crate `hourmark-cluster-base`, which is re-exported here: [`StateMachine`], [`environment`], [`history`] and identifiers.

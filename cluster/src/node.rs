@@ -12,6 +12,7 @@ use crate::raft::GroupContext;
 use crate::status::{LedReport, NodeStatus, PartitionStatus, Progress, Report, Reports, Status};
 use crate::transport::Transport;
 use cluster_base::environment::{Environment, lock, read_lock, write_lock};
+use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -23,10 +24,10 @@ use tokio::time::Instant;
 /// What keeps a replica from being opened.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Obstacle {
-    #[error("the disk is full, or too many files are open")]
+    #[error("the disk is full or too many files are open")]
     DiskFull,
     /// With the answer of each other node, and what to do.
-    #[error("its store is lost here and cannot be rebuilt: {0}")]
+    #[error("the local store is lost and cannot be rebuilt: {0}")]
     StoreLost(String),
 }
 
@@ -105,6 +106,11 @@ impl Node {
         &self.context.transport
     }
 
+    /// How to refer to a node in log messages and errors.
+    pub fn label(&self, node: NodeId) -> NodeLabel {
+        self.transport().label(node)
+    }
+
     pub fn host(&self) -> &Arc<dyn Host> {
         &self.host
     }
@@ -124,7 +130,7 @@ impl Node {
         let was_known = self.conflict().is_some();
         *lock(&self.called_by) = Some((cluster, Instant::now()));
         if let Some(reason) = self.conflict().filter(|_| !was_known) {
-            tracing::error!(%reason, "this node takes no events");
+            tracing::error!(%reason, "this node is rejecting events");
         }
     }
 
@@ -132,7 +138,8 @@ impl Node {
     pub fn conflict(&self) -> Option<String> {
         let (config, (cluster, at)) = (self.config(), (*lock(&self.called_by))?);
         let is_alone = config.founding_wait.is_some() && config.join.is_empty() && self.state().nodes.len() == 1;
-        let start = "start it with an empty directory, which drops what it has taken since, and";
+        let start =
+            "restart this node with an empty directory (which discards the events that it has accepted since) and";
         (is_alone && at.elapsed() < 2 * config.alive_timeout)
             .then(|| still_called(&format!("nodes of cluster {cluster}"), start))
     }

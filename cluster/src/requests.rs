@@ -17,6 +17,7 @@ use crate::transport::{
 use crate::{envelope, message};
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
+use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, NodeId};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -72,10 +73,14 @@ impl RequestHandler {
             return Ok(());
         }
         history::record(Observation::IncarnationRejected);
+        let [own, by] = [own, by].map(|id| NodeLabel { id, name: self.name(id) });
+        // This process may be a test of a backup that has reached production, so never advise changing the other node's data alone.
         Err(format!(
-            "node {by} does not talk to this process: {why}. Two processes must not run as node {own}, nor one with an older copy of \
-             its data. If this is the wrong one, start it with an empty directory and --join: it becomes a new node. If it was \
-             restored on purpose while node {by} was away, keep it: stop node {by} instead, and start that one with an empty directory"
+            "{by} rejected this process as {own}: {why}. Check that --data-dir is this node's current directory, and \
+             that no other process uses a copy of it. If you are testing a backup, leave the running cluster as it is, \
+             and test on a network that cannot reach it. To restore the whole cluster, stop all nodes, restore every \
+             node's directory and start each with --restored. If this node's current data is lost, move this directory \
+             aside and start with --join to add a new node"
         ))
     }
 
@@ -155,6 +160,11 @@ impl Handler for RequestHandler {
 impl Directory for RequestHandler {
     fn address(&self, node: NodeId) -> Option<String> {
         self.machine.get().and_then(Weak::upgrade)?.address(node)
+    }
+
+    fn name(&self, node: NodeId) -> Option<String> {
+        let state = self.machine.get().and_then(Weak::upgrade)?.state();
+        state.nodes.get(&node).map(|known| known.address.name.clone())
     }
 
     fn note_unreachable(&self, node: NodeId, address: &str) {
@@ -272,7 +282,7 @@ fn give_snapshot(node: &Arc<Node>, from: NodeId, request: Request, reply: Reply)
         }
         return;
     };
-    let donors = node.donors.clone();
+    let (donors, from) = (node.donors.clone(), node.label(from));
     node.environment().tasks.spawn("give-snapshot", async move {
         donors.serve(from, request, replica.inner.machine.clone(), reply).await;
     });

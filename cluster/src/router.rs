@@ -48,13 +48,13 @@ pub enum Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// There is no such partition.
-    #[error("there is no such partition")]
+    #[error("the partition does not exist")]
     UnknownPartition,
     /// The request or its answer exceeds what a frame can hold.
-    #[error("the request exceeds the limit of a call")]
+    #[error("the request exceeds the size limit for requests between nodes")]
     TooLarge,
     /// No node served it before the deadline.
-    #[error("no node served the call before the deadline")]
+    #[error("timed out waiting for a node to handle the request")]
     Deadline,
 }
 
@@ -122,7 +122,7 @@ impl Node {
                 return Err(if may_have_arrived { AppendError::Deadline } else { AppendError::Unavailable });
             }
             if is_unknown && group.partition().is_some() {
-                tracing::debug!(%group, "append again");
+                tracing::debug!(%group, "retrying an append");
                 history::record(Observation::AppendRetried);
                 self.append_retries.fetch_add(1, Ordering::Relaxed);
             }
@@ -183,7 +183,7 @@ impl Node {
             Ok(answer) => answer,
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
             Err(error) => {
-                tracing::debug!(%group, %leader, %error, "an append did not get through");
+                tracing::debug!(%group, %leader, %error, "an append did not reach the leader");
                 history::record(Observation::ForwardFailed);
                 return Ok(if error.may_have_arrived() { Attempt::Again } else { Attempt::Elsewhere(None) });
             }
@@ -264,7 +264,7 @@ impl Node {
             Ok(_) => Ok(Attempt::Again),
             Err(TransportError::TooLarge { .. }) => Err(CallError::TooLarge),
             Err(error) => {
-                tracing::debug!(%partition, %node, %error, "a call did not get through");
+                tracing::debug!(%partition, %node, %error, "a request did not reach the node");
                 Ok(Attempt::Again)
             }
         }

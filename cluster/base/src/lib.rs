@@ -1,7 +1,7 @@
-//! What the replicated log and the product share, without consensus or networking protocols.
+//! Types and traits shared by the replicated log and the application built on it. Contains no consensus or network protocol.
 //!
 //! - [`environment`]: the network, disk, clock, random numbers and tasks, real or simulated.
-//! - [`StateMachine`] and [`Host`]: the contract between the log and the product that applies its entries.
+//! - [`StateMachine`] and [`Host`]: the contract between the log and the application that applies its entries.
 //! - [`history`]: typed observations of a node, which the simulator checks.
 //! - Identifiers of nodes, partitions and log positions, and [`Secret`]s.
 //!
@@ -10,6 +10,8 @@
 pub mod environment;
 pub mod history;
 mod ids;
+#[doc(hidden)]
+pub mod label;
 mod limits;
 mod node_state;
 #[doc(hidden)]

@@ -29,7 +29,13 @@ pub async fn answer(
     let (state, now_ms) = (node.state(), node.environment().clock.now_ms());
     let level = state.features.level;
     if own < level {
-        tracing::warn!(address = new.cluster, own, level, "a node is too old for the cluster's feature level");
+        tracing::warn!(
+            name = bounded(&new.name),
+            address = new.cluster,
+            node_level = own,
+            cluster_level = level,
+            "rejected a new node whose version is too old for the cluster's feature level; upgrade that node"
+        );
         // A build of the first level understands no other refusal.
         return if own == FIRST_LEVEL { JoinResponse::Refused } else { JoinResponse::TooOld(level) };
     }

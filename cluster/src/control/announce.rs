@@ -1,7 +1,7 @@
 //! Tells the other nodes where this one is now, and learns where they are.
 
 use crate::control::controller;
-use crate::membership::command::Command;
+use crate::membership::command::{Command, Outcome};
 use crate::membership::join::{self, JoinRequest, JoinResponse};
 use crate::membership::state::State;
 use crate::node::Node;
@@ -47,7 +47,12 @@ pub async fn announce(node: Arc<Node>) {
             outcome = controller::propose_until_decided(&node, &command) => outcome,
             never = learn_addresses(&node) => match never {},
         };
-        tracing::info!(?outcome, "told the cluster where this node is now");
+        match outcome {
+            Outcome::Refused => {
+                tracing::info!("cannot update this node's addresses, because it was removed from the cluster")
+            }
+            _ => tracing::info!("updated this node's name and addresses in the cluster metadata"),
+        }
         sleep(ROUND_INTERVAL).await;
     }
 }

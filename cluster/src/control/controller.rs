@@ -21,6 +21,7 @@ use crate::transport::{CallError, Lane, Reply, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, NodeState, PartitionId};
 use futures::StreamExt;
 use futures::future::join_all;
@@ -130,7 +131,7 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
             let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
             let (is_alive, is_caught_up) = (|member| node.is_alive(member), |member| replica.is_caught_up(member));
             let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
-            tracing::info!(group = %replica.inner.group.id(), ?step, "changing members");
+            tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
             history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
             if matches!(step, Step::Finish) {
                 history::record(Observation::MembershipChangeResumed);
@@ -140,12 +141,26 @@ pub async fn tend(node: Arc<Node>, replica: Replica) {
                 Ok(Ok(())) if matches!(step, Step::HandOver(_)) => break,
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
-                    tracing::debug!(group = %replica.inner.group.id(), ?step, %error, "a change of members failed");
+                    tracing::debug!(group = %replica.inner.group.id(), ?step, %error, "a membership change failed");
                     break;
                 }
                 Err(_) => break,
             }
         }
+    }
+}
+
+/// The log message for a step.
+fn describe(node: &Node, step: &Step) -> String {
+    match step {
+        Step::Finish => "finishing the previous leader's membership change".to_owned(),
+        Step::AddLearner(id) => format!("adding {} as a learner", node.label(*id)),
+        Step::SetVoters(voters) => {
+            let voters: Vec<String> = voters.iter().map(|id| node.label(*id).to_string()).collect();
+            format!("setting the voters to {}", voters.join(", "))
+        }
+        Step::RemoveLearner(id) => format!("removing the learner {}", node.label(*id)),
+        Step::HandOver(id) => format!("transferring leadership to {}", node.label(*id)),
     }
 }
 
@@ -235,7 +250,12 @@ async fn replace(node: &Arc<Node>, silence: &mut Silence, newcomer_since: &mut O
     let Some(after) = after else { return false };
     let silent = silence.longer_than(after, Instant::now());
     if let Some((id, from, to)) = next_node_state(&state, &silent, is_there) {
-        tracing::warn!(node = %id, ?from, ?to, "a node's standing changes");
+        match to {
+            NodeState::Away => {
+                tracing::warn!(node = %node.label(id), "moving the replicas of an unreachable node to other nodes")
+            }
+            _ => tracing::info!(node = %node.label(id), "a replaced node is reachable again and will get replicas"),
+        }
         propose(node, &Command::SetStanding { id, from, to }).await;
     }
     // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
@@ -283,7 +303,7 @@ async fn place(node: &Arc<Node>) {
     let state = node.state();
     let Some(placement) = next_placement(&state) else { return };
     if placement != state.placement {
-        tracing::info!(nodes = state.takers().len(), "placing partitions anew");
+        tracing::info!(nodes = state.takers().len(), "reassigning partitions to nodes");
         propose(node, &Command::Place { base: state.placement_version, placement }).await;
     }
 }
@@ -292,7 +312,7 @@ async fn place(node: &Arc<Node>) {
 pub async fn propose(node: &Arc<Node>, command: &Command) {
     let deadline = Instant::now() + STEP_TIMEOUT;
     if let Err(error) = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await {
-        tracing::debug!(%error, ?command, "a step of the controller was not decided");
+        tracing::debug!(%error, ?command, "a controller command was not committed");
     }
 }
 
@@ -303,10 +323,10 @@ pub async fn propose_until_decided(node: &Arc<Node>, command: &Command) -> Outco
         let appended = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await;
         match appended.map(|appended| machine::decode_outcome(&appended.answer)) {
             Ok(Ok(outcome)) => return outcome,
-            Ok(Err(error)) => tracing::warn!(%error, "the metadata group's answer is not understood"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot decode the metadata group's response"),
             Err(error) => {
-                node.host().starting(&format!("the metadata group does not decide: {error}"));
-                tracing::warn!(%error, "the metadata group does not decide; asking again");
+                node.host().starting(&format!("waiting for the metadata group to commit a change: {error}"));
+                tracing::warn!(%error, "cannot commit a change to the cluster metadata; retrying");
             }
         }
         sleep(PROPOSAL_RETRY).await;
@@ -328,7 +348,7 @@ async fn balance(node: &Arc<Node>, reports: &BTreeMap<NodeId, Report>, readiness
 }
 
 async fn ask(node: &Arc<Node>, partition: PartitionId, from: NodeId, to: NodeId) {
-    tracing::info!(%partition, %from, %to, "asking a leader to hand over");
+    tracing::info!(%partition, from = %node.label(from), to = %node.label(to), "requesting a leadership transfer");
     if from == node.id() {
         node.hand_over(partition, to).await;
         return;
@@ -337,7 +357,7 @@ async fn ask(node: &Arc<Node>, partition: PartitionId, from: NodeId, to: NodeId)
     let request = Request { kind: message::HAND_OVER, group: partition.into(), header, body: Vec::new() };
     let deadline = Instant::now() + node.config().stall_timeout;
     if let Err(error) = node.transport().call(from, Lane::Control, request, deadline).await {
-        tracing::debug!(%partition, %from, %error, "a leader was not reached");
+        tracing::debug!(%partition, %from, %error, "cannot reach the leader");
     }
 }
 
@@ -388,7 +408,7 @@ impl Node {
             && replica.is_caught_up(to)
             && let Err(error) = replica.inner.group.transfer(to).await
         {
-            tracing::debug!(%partition, %to, %error, "leadership was not handed over");
+            tracing::debug!(%partition, %to, %error, "leadership was not transferred");
         }
     }
 }

@@ -31,12 +31,12 @@ pub async fn run(node: Arc<Node>) {
                     let invitations = invitations(&node, &state);
                     controller::propose(&node, &Command::Encrypt { certified, invitations }).await;
                     if node.state().protection.is_encrypted() {
-                        tracing::info!("all nodes have certificates: plain text between them is refused from now on");
+                        tracing::info!("all nodes have certificates; connections between nodes now require TLS");
                         history::record(Observation::EncryptionEnforced);
                     }
                 }
                 Err(reason) if reason != last_reason => {
-                    tracing::warn!(%reason, "nodes may still talk in plain text");
+                    tracing::warn!(%reason, "unencrypted connections between nodes are still allowed");
                     last_reason = reason;
                 }
                 Err(_) => {}
@@ -50,10 +50,10 @@ pub async fn run(node: Arc<Node>) {
 pub fn check_own(config: &Config, state: &State, id: NodeId) -> Result<(), String> {
     match (state.protection.certified.get(&id), config.tls.as_ref().map(|tls| tls.certificate())) {
         (Some(name), None) => Err(format!(
-            "the nodes of this cluster talk by TLS only: start this one with --cluster-ca and a certificate for {name}"
+            "this cluster requires TLS between nodes; start this node with --cluster-ca and a certificate for {name}"
         )),
         (Some(name), Some(own)) if !own.has_name(name) => Err(format!(
-            "node {id} needs a certificate for {name}, and was given one for {}",
+            "this node needs a certificate for {name}, but its certificate is for {}",
             own.name.unwrap_or_default()
         )),
         _ => Ok(()),
@@ -75,20 +75,22 @@ async fn certified(node: &Node, state: &State) -> Result<BTreeMap<NodeId, String
     let present = state.nodes.keys().filter(|id| state.node_state(**id) != NodeState::Left || node.is_alive(**id));
     let others: Vec<NodeId> = present.copied().filter(|id| *id != node.id()).collect();
     if let Some(id) = others.iter().find(|id| !progress.get(id).is_some_and(|other| other.has_certificate)) {
-        return Err(format!("node {id} has no certificate yet, or is away"));
+        return Err(format!("{} has no certificate yet, or is unreachable", node.label(*id)));
     }
     let own = node.config().tls.as_ref().ok_or("this node has no certificate")?.certificate();
     let mut certified = BTreeMap::from([(node.id(), own.name.unwrap_or_default())]);
     for id in others {
         let address = node.machine.address(id).unwrap_or_default();
+        let label = node.label(id);
         let tried = try_certificates(node.environment(), node.transport().gate(), &address).await;
-        match tried.map_err(|why| format!("node {id}: {why}"))? {
+        match tried.map_err(|why| format!("{label}: {why}"))? {
             (other, _) if (other.cluster, other.node) != (node.cluster, id) => {
-                return Err(format!("another node answers at the address of node {id}"));
+                return Err(format!("a different node responds at the address of {label}"));
             }
             (_, certificate) if certified.values().any(|name| certificate.has_name(name)) => {
                 return Err(format!(
-                    "node {id} has the certificate of another node: each needs its own first DNS name"
+                    "{label} uses the certificate of another node; give each node a certificate with its own first \
+                     DNS name"
                 ));
             }
             (_, certificate) => drop(certified.insert(id, certificate.name.unwrap_or_default())),

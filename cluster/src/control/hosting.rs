@@ -21,9 +21,9 @@ const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// Advice if no node has a partition's state any more.
-const LOST_EVERYWHERE: &str = ". The log of each of these nodes says what became of its store. If it cannot be had back, restore \
-                               the data directories of all nodes from backups of one time, or send the events again to a \
-                               new cluster";
+const LOST_EVERYWHERE: &str = ". Each node's log shows what happened to its store. If no store can be recovered, \
+                               restore the data directories of all nodes from backups taken at the same time, or \
+                               resend the events to a new cluster";
 
 /// The replicas that are being opened in the background.
 pub struct Opening {
@@ -110,7 +110,7 @@ pub async fn run(node: Arc<Node>, mut opening: Opening) {
         }
         if has_left && leaving.is_empty() && opening.partitions.is_empty() {
             let left = Error::Left { cluster: node.cluster, node: node.id() };
-            node.environment().tasks.fail(format!("{left}; it holds nothing any more"));
+            node.environment().tasks.fail(format!("{left}; it no longer holds any replicas"));
             return;
         }
         let interval = node.config().report_interval;
@@ -158,7 +158,7 @@ async fn open_with_retries(node: &Arc<Node>, partition: PartitionId) -> Result<(
         };
         node.note_obstacle(partition, obstacle.clone());
         let Some(obstacle) = obstacle else { return Ok(()) };
-        tracing::warn!(%partition, %obstacle, "a partition cannot be opened yet; it is tried again");
+        tracing::warn!(%partition, %obstacle, "cannot open a partition yet; retrying");
         sleep(backoff.next_wait()).await;
     }
 }
@@ -171,7 +171,7 @@ async fn open_rebuilt(node: &Arc<Node>, partition: PartitionId) -> Result<Option
         if let Some(obstacle) = fetch(node, partition, &machine).await? {
             return Ok(Some(obstacle));
         }
-        tracing::info!(%partition, "a lost store was rebuilt from another replica");
+        tracing::info!(%partition, "rebuilt a lost store from another replica");
         history::record(Observation::StoreRebuilt);
     }
     open(node, group, machine).await?;
@@ -196,7 +196,7 @@ async fn fetch(
             Err(FetchError::Io(error)) if is_exhausted(&error) => return Ok(Some(Obstacle::DiskFull)),
             Err(error) => {
                 gone += usize::from(matches!(error, FetchError::Gone));
-                answers.push(format!("node {donor}: {error}"));
+                answers.push(format!("{}: {error}", node.label(*donor)));
             }
         }
     }
@@ -224,7 +224,7 @@ async fn open_machine(node: &Arc<Node>, partition: PartitionId) -> Result<Arc<dy
     let machine = opened.map_err(|source| Error::Open { group: partition.into(), source })?;
     let durable = machine.durable().position.map(|position| position.offset);
     let offset = durable.map(|offset| offset.0);
-    tracing::debug!(partition = partition.0, offset, elapsed = ?started.elapsed(), "a partition's store is open");
+    tracing::debug!(partition = partition.0, offset, elapsed = ?started.elapsed(), "opened a partition's store");
     history::record(Observation::StoreOpened { partition, durable });
     Ok(machine)
 }
@@ -262,13 +262,13 @@ async fn close_if_left(node: &Arc<Node>, partition: PartitionId) -> Leaving {
     let Some(replica) = node.take_replica(group) else { return Leaving::Left };
     replica.close().await;
     if !is_left(replica.view().members_at) {
-        tracing::info!(%partition, "this node's replica came back as it moved away");
+        tracing::info!(%partition, "the replica was assigned to this node again while it was being removed");
         return Leaving::CameBack;
     }
-    tracing::info!(%partition, "this node's replica has moved away");
+    tracing::info!(%partition, "the replica has moved to another node");
     // The log is dropped first: a crash in between must not leave a log without the state that it continues.
     if let Err(error) = node.context.log.group(group).reset().await {
-        tracing::warn!(%partition, %error, "the log of a replica that moved away was not dropped");
+        tracing::warn!(%partition, %error, "cannot delete the log of a replica that moved to another node");
         return Leaving::Left;
     }
     remove_state(node, partition).await;
@@ -278,7 +278,10 @@ async fn close_if_left(node: &Arc<Node>, partition: PartitionId) -> Leaving {
 /// Removes the state of a partition that has no log here. What cannot be removed now is removed at the next start.
 async fn remove_state(node: &Node, partition: PartitionId) {
     if let Err(error) = node.host().close(partition, settings(node)).await {
-        tracing::warn!(%partition, %error, "the state of a replica that moved away was not removed");
+        tracing::warn!(
+            %partition, %error,
+            "cannot delete the data of a replica that moved to another node; the next start will retry"
+        );
     }
 }
 

@@ -29,7 +29,7 @@ pub async fn raise(node: &Arc<Node>) {
     let present = state.nodes.keys().filter(|id| state.node_state(**id) != NodeState::Left || node.is_alive(**id));
     let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
     if let Some(level) = common.filter(|common| *common > state.features.level) {
-        tracing::info!(level, "all nodes understand a higher feature level");
+        tracing::info!(level, "raising the cluster's feature level, because all nodes support it");
         controller::propose(node, &Command::RaiseLevel { level, members: state.members() }).await;
     }
 }
@@ -41,6 +41,7 @@ pub fn check_own(node: &Node) -> Result<(), String> {
         return encryption::check_own(node.config(), &node.state(), node.id());
     }
     Err(format!(
-        "this build has feature level {own}, and is too old for its cluster, which has {level}: start a newer one"
+        "this version is too old for the cluster: it supports feature level {own}, but the cluster uses level \
+         {level}; upgrade this node"
     ))
 }

@@ -66,13 +66,13 @@ pub enum Encryption {
 #[derive(Debug, thiserror::Error)]
 pub enum Dropped {
     /// The system did not hand it over.
-    #[error("accepting it failed: {0}")]
+    #[error("cannot accept the connection: {0}")]
     Accept(io::Error),
     /// There is no room for it.
     #[error("too many connections")]
     TooMany,
     /// Its handshake failed, or took too long.
-    #[error("no TLS handshake: {0}")]
+    #[error("the TLS handshake failed: {0}")]
     Handshake(io::Error),
 }
 
@@ -132,7 +132,7 @@ impl Opening {
         let accepted = tokio::select! {
             biased;
             accepted = timeout(self.handshake_timeout, Box::pin(tls.accept(stream))) => accepted??,
-            _ = stopped.wait_for(|is_stopped| *is_stopped) => return Err(io::Error::other("the node stops")),
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => return Err(io::Error::other("the node is stopping")),
         };
         Ok(match accepted {
             Ok((stream, certificate)) => (watched(stream), Encryption::Tls(certificate)),

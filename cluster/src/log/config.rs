@@ -60,7 +60,10 @@ impl LogConfig {
     pub(super) fn check(&self) -> Result<Bounds, Error> {
         let is_within = (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&self.segment_bytes);
         if !is_within || !self.segment_bytes.is_multiple_of(ALIGNMENT as u64) {
-            return Err(Error::Setting { name: "segment_bytes", bounds: "a multiple of 8 from 4096 to 1073741824" });
+            return Err(Error::Setting {
+                name: "segment_bytes",
+                bounds: "a multiple of 8 between 4096 and 1073741824",
+            });
         }
         if self.bytes_max < SEGMENTS_MIN * self.segment_bytes {
             return Err(Error::Setting { name: "bytes_max", bounds: "at least four segments" });

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The disk refused; trying again may help.
-    #[error("{action} {}", path.display())]
+    #[error("cannot {action} {}", path.display())]
     Io {
         /// What was attempted.
         action: &'static str,
@@ -18,9 +18,9 @@ pub enum Error {
     },
     /// Something that had been synced is missing or altered. Nothing on the disk was changed.
     #[error(
-        "log segment {} is damaged at byte {position}: {reason}; this node must not vote with what is left: keep the \
-         directory for inspection, and bring the node back empty, under a new id, so that its replicas are rebuilt from \
-         the others",
+        "log segment {} is corrupt at byte {position}: {reason}. This node cannot safely rejoin the cluster with an \
+         incomplete log. Move the data directory aside and keep it for inspection, then start with --join to add a new \
+         node, which copies its replicas from the other nodes",
         path.display()
     )]
     Damaged {

@@ -260,7 +260,7 @@ impl GroupLog {
         let count = entries.len();
         for (number, Record { position, entry_kind, payload }) in entries.into_iter().enumerate() {
             if payload.len() > self.shared.bounds.payload_bytes_max() {
-                return Err(invalid(format!("entry {position} has {} bytes", payload.len())));
+                return Err(invalid(format!("entry {position} is too large ({} bytes)", payload.len())));
             }
             let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
             let entry = Change::Entry { position, entry_kind, length, payload: Some(payload) };
@@ -278,7 +278,7 @@ impl GroupLog {
     /// Saves a vote of at most [`VOTE_BYTES_MAX`] bytes; durable when it returns.
     pub async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         if vote.len() > VOTE_BYTES_MAX {
-            return Err(invalid(format!("a vote of {} bytes", vote.len())));
+            return Err(invalid(format!("the vote is too large ({} bytes)", vote.len())));
         }
         self.change_durably(Change::Vote(vote)).await
     }
@@ -346,7 +346,7 @@ impl GroupLog {
         });
         self.change(change, Some(done)).await?;
         self.shared.press(&mut self.shared.lock());
-        saved.await.unwrap_or_else(|_| Err(io::Error::other("the log's writer has ended")))
+        saved.await.unwrap_or_else(|_| Err(io::Error::other("the log writer has stopped")))
     }
 
     /// Adds a change to the log as soon as there is room for its record.

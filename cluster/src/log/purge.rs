@@ -52,13 +52,16 @@ pub(super) async fn run(shared: &Arc<Shared>) {
             Err(error) if is_exhausted(&error) => {
                 let was_full = std::mem::replace(&mut shared.lock().is_disk_full, true);
                 if !was_full {
-                    tracing::error!(%error, "a log segment cannot be made or removed now, appends are refused");
+                    tracing::error!(
+                        %error,
+                        "cannot create or delete a log segment; writes are rejected until this succeeds"
+                    );
                     history::record(Observation::LogDiskFull);
                 }
                 shared.room.notify_waiters();
                 let _ = tokio::time::timeout(shared.config.retry_after, shared.chores.notified()).await;
             }
-            Err(error) => shared.fail(format!("a log segment could not be made or removed: {error}")),
+            Err(error) => shared.fail(format!("cannot create or delete a log segment: {error}")),
         }
     }
 }

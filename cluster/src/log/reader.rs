@@ -31,7 +31,7 @@ pub(super) async fn read(
         tasks.blocking(move || wanted.iter().map(|wanted| fetch(wanted, group)).collect()).await
     };
     if let Err(error) = &read {
-        shared.fail(format!("the log could not be read: {error}"));
+        shared.fail(format!("cannot read the write-ahead log: {error}"));
     }
     read
 }
@@ -76,7 +76,7 @@ fn fetch_from(segment: &Segment, entry: &Located, group: GroupId) -> io::Result<
         other => {
             let flaw = other.map_or_else(|flaw| flaw, |_| RecordError::Checksum);
             let place = format!("{} at byte {}", segment.path.display(), entry.place.at);
-            Err(io::Error::new(io::ErrorKind::InvalidData, format!("log segment {place} is damaged: {flaw:?}")))
+            Err(io::Error::new(io::ErrorKind::InvalidData, format!("log segment {place} is corrupt: {flaw}")))
         }
     }
 }

@@ -86,15 +86,19 @@ pub(super) struct Header {
 }
 
 /// Why bytes are not a valid record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum RecordError {
     /// The record would end after the end of the segment.
+    #[error("the record extends beyond the end of the segment")]
     Length,
     /// It has another generation: it was not written for this segment.
+    #[error("the record belongs to another segment")]
     Generation,
     /// The checksum is wrong.
+    #[error("the record's checksum does not match")]
     Checksum,
     /// The checksum is right, but a newer version of this program has written it.
+    #[error("the record was written by a newer version")]
     NewerVersion,
 }
 

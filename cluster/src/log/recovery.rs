@@ -103,7 +103,10 @@ fn settle(
     };
     cleaned.map_err(failed("sync log segment", &current.path))?;
     if !replay.dirty.is_empty() {
-        tracing::info!(path = %current.path.display(), "the log ended in a torn write, which was never acknowledged: it is cut");
+        tracing::info!(
+            path = %current.path.display(),
+            "truncated an incomplete write at the end of the log; the write was never acknowledged"
+        );
         history::record(Observation::TornWriteTruncated);
     }
     Ok(Recovered {
@@ -164,7 +167,7 @@ impl Replay {
                     return Err(damaged(
                         segment,
                         replay.end.position,
-                        "the states it begins with are not whole".into(),
+                        "the state records at the start of the segment are incomplete".into(),
                     ));
                 }
                 replay.end = before;
@@ -196,7 +199,7 @@ impl Replay {
             // The states come first in a segment. With the last of them, which has another subkind, it has begun.
             has_only_states &= header.kind == Kind::State;
             if header.kind == Kind::State && !has_only_states {
-                return Err(damaged(segment, at, "a state record stands behind other records".into()));
+                return Err(damaged(segment, at, "a state record follows other records".into()));
             }
             if has_only_states {
                 beginning = if header.subkind == record::MORE_STATES { Beginning::Torn } else { Beginning::Whole };
@@ -224,7 +227,7 @@ impl Replay {
             (Kind::Purge, Some(upto)) => Change::Purge(upto),
             (Kind::Committed, committed) => Change::Committed(committed),
             (Kind::Reset, _) => Change::Reset,
-            (kind @ (Kind::Entry | Kind::Purge), None) => return Err(format!("{kind:?} without a position")),
+            (Kind::Entry | Kind::Purge, None) => return Err("an entry or purge record has no position".to_owned()),
         };
         let group = self.groups.entry(header.group).or_default();
         if let Some(refusal) = group.refusal(&change) {
@@ -235,7 +238,7 @@ impl Replay {
     }
 
     fn apply_state(&mut self, group: GroupId, payload: &[u8]) -> Result<(), String> {
-        let state = record::decode_state(payload).ok_or("a state record that cannot be read")?;
+        let state = record::decode_state(payload).ok_or("a state record cannot be decoded")?;
         if self.end.segment == 0 {
             self.groups.insert(group, Group::restored(state));
             return Ok(());
@@ -244,14 +247,14 @@ impl Replay {
         if replayed == state {
             return Ok(());
         }
-        Err(format!("the segment began at {state:?}, but the segments before it lead to {replayed:?}"))
+        Err("the state at the start of the segment does not match the previous segments".to_owned())
     }
 
     /// Checks that every entry that should be there was found.
     fn check_whole(&self, oldest: &Segment) -> Result<(), Error> {
         let missing = self.groups.iter().find_map(|(id, group)| Some((id, group.missing()?)));
         let Some((group, (from, to))) = missing else { return Ok(()) };
-        let reason = format!("group {}: entries {from} to {to} lay in an older segment, which is gone", group.0);
+        let reason = format!("group {}: entries {from} to {to} were in an older segment, which is missing", group.0);
         Err(damaged(oldest, FIRST_RECORD, reason))
     }
 }
@@ -263,7 +266,7 @@ fn first_lsn(segment: &Segment, buffer: &[u8]) -> Result<u64, Error> {
         Err(RecordError::NewerVersion) => Err(newer(segment, FIRST_RECORD)),
         _ if segment.generation == 1 => Ok(1),
         // The segment before it was removed only after this one's beginning had been synced.
-        _ => Err(damaged(segment, FIRST_RECORD, "its first record, which had been synced, cannot be read".into())),
+        _ => Err(damaged(segment, FIRST_RECORD, "the first record was synced, but cannot be read".into())),
     }
 }
 
@@ -287,7 +290,7 @@ fn remains(segment: &Segment, buffer: &[u8], from: u64, end: End, last: &Segment
         match record::decode(bytes, segment.salt, segment.generation) {
             Ok((header, _)) if header.synced >= end.lsn => {
                 let reason = format!(
-                    "record {} cannot be read, but record {} at byte {at} of segment {} says that it had been synced",
+                    "record {} cannot be read, but record {} at byte {at} of segment {} shows that it was synced",
                     end.lsn, header.lsn, segment.generation
                 );
                 return Err(damaged(last, end.position, reason));
@@ -307,7 +310,7 @@ fn read(segment: &Segment, buffer: &mut Vec<u8>) -> Result<(), Error> {
 }
 
 fn newer(segment: &Segment, position: u64) -> Error {
-    damaged(segment, position, "the record was written by a newer version of this program".into())
+    damaged(segment, position, "the record was written by a newer version".into())
 }
 
 fn damaged(segment: &Segment, position: u64, reason: String) -> Error {

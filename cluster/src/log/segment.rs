@@ -124,7 +124,7 @@ impl Segment {
             move |source| Error::Io { action, path, source }
         };
         let file = disk.open(&path, Access::Direct).map_err(failed("open log segment"))?;
-        file.reread().map_err(failed("read again log segment"))?;
+        file.reread().map_err(failed("reread log segment"))?;
         let length = file.len().map_err(failed("read the size of log segment"))?;
         let mut header = [0; FIRST_RECORD as usize];
         let read = file.read_at(&mut header, 0);
@@ -296,12 +296,12 @@ fn header_flaw(header: &[u8], generation: u64, length: u64) -> Option<String> {
         return Some("the header's checksum does not match".into());
     }
     if u32_at(header, 8) != VERSION {
-        return Some(format!("version {} is newer than this program", u32_at(header, 8)));
+        return Some(format!("format version {} requires a newer version of this program", u32_at(header, 8)));
     }
     if u64_at(header, 16) != generation {
-        return Some(format!("the header says segment {}", u64_at(header, 16)));
+        return Some(format!("the header belongs to segment {}", u64_at(header, 16)));
     }
-    (u64_at(header, 32) != length).then(|| format!("the file has {length} bytes of {}", u64_at(header, 32)))
+    (u64_at(header, 32) != length).then(|| format!("the file has {length} bytes instead of {}", u64_at(header, 32)))
 }
 
 #[cfg(test)]

@@ -94,6 +94,6 @@ impl Shared {
     /// Tells all callers that still wait that the log has failed.
     pub fn abandon(&self) {
         let abandoned: Vec<_> = self.lock().queue.drain(..).filter_map(|queued| queued.done).collect();
-        abandoned.into_iter().for_each(|done| done(Err(io::Error::other("the log has failed"))));
+        abandoned.into_iter().for_each(|done| done(Err(io::Error::other("the write-ahead log has failed"))));
     }
 }

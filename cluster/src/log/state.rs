@@ -181,7 +181,9 @@ impl State {
     /// An error while the log has to leave the free room to others, see [`super::Log::yield_room`].
     pub fn check_room(&self) -> io::Result<()> {
         match self.yields_room {
-            true => Err(io::Error::new(io::ErrorKind::StorageFull, "what room there is on the disk is left to others")),
+            true => {
+                Err(io::Error::new(io::ErrorKind::StorageFull, "the remaining disk space is reserved for the store"))
+            }
             false => Ok(()),
         }
     }

@@ -65,7 +65,7 @@ async fn write(shared: &Shared, batch: Vec<Queued>, synced: u64) {
     // Drops the references to the segments: a segment is recycled only if nobody else holds it.
     let waiting: Vec<_> = batch.into_iter().filter_map(|queued| queued.done).collect();
     if let Err(error) = &written {
-        shared.fail(format!("the log could not be written: {error}"));
+        shared.fail(format!("cannot write to the write-ahead log: {error}"));
         waiting.into_iter().for_each(|done| done(Err(io::Error::new(error.kind(), error.to_string()))));
         return;
     }

@@ -32,20 +32,20 @@ impl Found {
 pub async fn inspect(environment: &Environment, config: &Config) -> Result<Found, Error> {
     let identity = identity::read(environment).await.map_err(|source| match source.kind() {
         io::ErrorKind::InvalidData => Error::IdentityDamaged(source.to_string()),
-        _ => Error::Disk { action: "reading the identity", source },
+        _ => Error::Disk { action: "cannot read the `identity` file", source },
     })?;
     // A node writes its identity before anything else.
     if matches!(identity, None | Some(Identity::Entering { .. })) {
         let (disk, config) = (environment.disk.clone(), config.clone());
         let held = environment.tasks.blocking(move || data_of_a_node(&*disk, &config)).await;
-        let held = held.map_err(|source| Error::Disk { action: "looking at the data directory", source })?;
+        let held = held.map_err(|source| Error::Disk { action: "cannot list the data directory", source })?;
         return match held {
             Some(held) => Err(Error::IdentityMissing { held }),
             None => Ok(Found { identity, metadata: None }),
         };
     }
     let metadata = machine::read(environment).await;
-    let metadata = metadata.map_err(|source| Error::Disk { action: "reading the metadata", source })?;
+    let metadata = metadata.map_err(|source| Error::Disk { action: "cannot read the `metadata` file", source })?;
     if let (Some(identity), Some(metadata)) = (identity, &metadata) {
         belong_together(identity, metadata)?;
     }

@@ -24,6 +24,9 @@ const NEW_FOR: Duration = Duration::from_secs(2);
 /// The last answers of all nodes must come within this time: older ones may no longer be true.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
+/// How long a node waits to join before it logs a warning. Waiting is normal while the nodes of a new cluster start one by one.
+const WARN_AFTER: Duration = Duration::from_secs(30);
+
 /// How a new node gets its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entrance {
@@ -47,7 +50,8 @@ pub async fn enter(
     let question =
         (JoinRequest::Enter { entry, node: node.clone() }, own, config.join_token.as_ref().map(Secret::reveal));
     let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
-    let mut last_reason = String::new();
+    let started = Instant::now();
+    let mut last_logged = None;
     let mut agreed_since = None;
     loop {
         let (begun, mut wait) = (Instant::now(), backoff.next_wait());
@@ -58,28 +62,33 @@ pub async fn enter(
             match ask(environment, answering.gate(), address, &question, ANSWER_TIMEOUT).await {
                 Ok((member, JoinResponse::Entered(id))) => return Ok(Entrance::Entered(member.cluster, id)),
                 Ok((member, JoinResponse::Refused)) => {
-                    return Err(format!("cluster {} at {address} does not let this node in", member.cluster));
+                    return Err(format!(
+                        "cluster {} at {address} rejected this node's request to join; see the log of that node",
+                        member.cluster
+                    ));
                 }
                 Ok((_, JoinResponse::TooOld(level))) => {
                     return Err(format!(
-                        "this build has feature level {own}, and is too old for the cluster of {address}, which has {level}"
+                        "this version is too old for the cluster at {address}: it supports feature level {own}, but \
+                         the cluster uses level {level}; upgrade this node"
                     ));
                 }
                 Ok((_, JoinResponse::NeedsToken)) => return Err(needs_token(config, address)),
                 Ok((_, JoinResponse::NotEncrypted)) => {
-                    missing = Some(format!("not all nodes of the cluster of {address} have a certificate yet"));
+                    missing = Some(format!("some nodes of the cluster at {address} do not have a certificate yet"));
                 }
                 Ok((_, JoinResponse::NameTaken)) => {
                     missing = Some(format!(
-                        "a node of the cluster of {address} has a certificate with the same name as this one's"
+                        "a running node of the cluster at {address} has a certificate with the same name; give this \
+                         node its own certificate"
                     ));
                 }
                 Ok((_, JoinResponse::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
                 Ok(_) => {
-                    let why = "it needs most of its nodes, with their data";
-                    missing = Some(format!("the cluster of {address} cannot let this node in yet: {why}"));
+                    let why = "a majority of its nodes must be running with their data";
+                    missing = Some(format!("the cluster at {address} cannot add this node yet: {why}"));
                 }
-                Err(error) => missing = Some(format!("no answer from {address}, a member to join: {error}")),
+                Err(error) => missing = Some(format!("no response from {address}, which is listed in --join: {error}")),
             }
         }
         // All are new, or some did not answer. Create the cluster once all have agreed on that for long enough.
@@ -90,7 +99,7 @@ pub async fn enter(
                     return Ok(Entrance::Creates);
                 }
                 wait = wait.min(NEW_FOR / 4);
-                "all nodes are new, and this one is about to create the cluster".to_owned()
+                "all nodes are new, and this node is about to create the cluster".to_owned()
             }
             (Some(reason), _) | (None, Err(reason)) => {
                 agreed_since = None;
@@ -98,9 +107,14 @@ pub async fn enter(
             }
         };
         host.starting(&reason);
-        if reason != last_reason {
-            tracing::warn!(%reason, "this node is in no cluster yet; it goes on asking");
-            last_reason = reason;
+        let is_overdue = started.elapsed() >= WARN_AFTER;
+        let current = Some((reason.clone(), is_overdue));
+        if current != last_logged {
+            match is_overdue {
+                true => tracing::warn!(%reason, "still waiting to join a cluster"),
+                false => tracing::info!(%reason, "waiting to join a cluster"),
+            }
+            last_logged = current;
         }
         sleep(wait).await;
     }
@@ -108,25 +122,25 @@ pub async fn enter(
 
 fn needs_token(config: &Config, address: &str) -> String {
     let why = match config.join_token {
-        Some(_) => "does not know this join token, or it has expired or is used up",
-        None => "lets no node in without a join token",
+        Some(_) => "rejected the join token, which is unknown, expired or used up",
+        None => "requires a join token",
     };
-    format!("the cluster of {address} {why}: make one with `hourmark join-token`, and give it as --join-token")
+    format!("the cluster at {address} {why}; create a token with `hourmark join-token` and pass it with --join-token")
 }
 
 /// Listens whether nodes of a cluster call this one, before it creates a cluster of its own. They do if it was one of them and has lost
 /// its directory: it would then take events that they never see.
 pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, host: &dyn Host) -> Result<(), String> {
-    host.starting("listening whether nodes of a cluster call this one, before it creates one");
+    host.starting("checking that this node is not a member of an existing cluster before creating a new one");
     let until = Instant::now() + wait;
     while Instant::now() < until {
         sleep(RETRY_MIN).await;
         if let Some(cluster) = answering.node().called_by {
-            return Err(still_called(&format!("nodes of cluster {cluster}"), "start it again"));
+            return Err(still_called(&format!("nodes of cluster {cluster}"), "restart this node"));
         }
         if answering.has_turned_a_node_away() {
-            let start = "start it again with certificates like theirs and";
-            return Err(still_called("nodes with other settings of TLS", start));
+            let start = "restart this node with matching certificates and";
+            return Err(still_called("nodes with different TLS settings", start));
         }
     }
     Ok(())
@@ -135,8 +149,9 @@ pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, h
 /// What to do about a node without `--join` that another cluster takes for a member. `start`: how to start it.
 pub fn still_called(callers: &str, start: &str) -> String {
     format!(
-        "{callers} call this node, but its data directory does not have their data. If a disk is not mounted or --data-dir is \
-         wrong, mend that. If the data is lost, {start} with --join and one of those nodes, then remove the old node with \
-         `hourmark remove --force`. If a second cluster is meant, start it with --founding-wait off"
+        "{callers} are connecting to this node, but its data directory does not belong to their cluster. Check \
+         --data-dir and that its disk is mounted. If this node's data is lost, {start} with --join set to one of those \
+         nodes, then remove the old node with `hourmark remove --force`. To create a separate cluster, start with \
+         --founding-wait off"
     )
 }

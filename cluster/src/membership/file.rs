@@ -58,15 +58,15 @@ pub fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> io::Result<T> {
     let (header, content) = bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| invalid("too short"))?;
     let number = |range: std::ops::Range<usize>| u32::from_le_bytes(header[range].try_into().expect("four bytes"));
     if header[..4] != kind.magic {
-        return Err(invalid("not such a file"));
+        return Err(invalid("unrecognized format"));
     }
     if number(4..8) != kind.version {
-        return Err(invalid(&format!("version {} is not known: a newer build has written it", number(4..8))));
+        return Err(invalid(&format!("format version {} requires a newer version of this program", number(4..8))));
     }
     let length = u64::from_le_bytes(header[8..16].try_into().expect("eight bytes"));
     let checksum = crc32c::crc32c_append(crc32c::crc32c(&header[4..16]), content);
     if length != content.len() as u64 || checksum != number(16..20) {
-        return Err(invalid("damaged"));
+        return Err(invalid("corrupt"));
     }
     postcard::from_bytes(content).map_err(|error| invalid(&error.to_string()))
 }
@@ -92,7 +92,7 @@ pub fn read_bytes(disk: &dyn Disk, kind: Kind) -> io::Result<Option<Vec<u8>>> {
     };
     let length = file.len()?;
     if length > CONTENT_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("file {} is too long", kind.path)));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("file {} is too large", kind.path)));
     }
     let mut bytes = vec![0; usize::try_from(length).expect("checked against the limit")];
     file.read_at(&mut bytes, 0)?;

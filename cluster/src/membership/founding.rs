@@ -43,15 +43,18 @@ impl NewNode {
             if let Some(cluster) = node.called_by {
                 let address = &node.address;
                 return Err(format!(
-                    "{address} is new, but nodes of cluster {cluster} still call it: add one of them to --join, or remove \
-                     {address} from that cluster"
+                    "{address} is new, but nodes of cluster {cluster} are still connecting to it; add one of them to \
+                     --join, or remove {address} from that cluster"
                 ));
             }
         }
         for address in self.nodes.iter().filter(|address| **address != self.address) {
-            let Some(other) = others.get(address.as_str()) else { return Err(format!("no answer from {address}")) };
+            let Some(other) = others.get(address.as_str()) else { return Err(format!("no response from {address}")) };
             if other.address != *address {
-                return Err(format!("the node at {address} calls itself {}: name it so in --join", other.address));
+                return Err(format!(
+                    "the node at {address} advertises the address {}; use that address in --join",
+                    other.address
+                ));
             }
             if other.nodes.len() == 1 {
                 return Err(format!("{address} is about to create the cluster"));
@@ -59,13 +62,15 @@ impl NewNode {
             if other.nodes != self.nodes {
                 let (own, theirs) = (list(&self.nodes), list(&other.nodes));
                 return Err(format!(
-                    "{address} is new too, but was told of other nodes ({theirs}) than this one ({own}): start all new \
-                     nodes with the same --join"
+                    "{address} is also new, but its list of nodes ({theirs}) differs from this node's ({own}); start \
+                     all new nodes with the same --join"
                 ));
             }
         }
         match self.nodes.first() {
-            Some(first) if *first != self.address => Err(format!("all nodes are new, and {first} creates the cluster")),
+            Some(first) if *first != self.address => {
+                Err(format!("all nodes are new; waiting for {first} to create the cluster"))
+            }
             _ => Ok(()),
         }
     }
@@ -126,7 +131,9 @@ mod tests {
     #[test]
     fn a_name_that_is_not_the_nodes_own_creates_nothing() {
         let (a, b) = (node("a:1", &["pods:1"]), node("b:1", &["pods:1"]));
-        assert!(a.check_may_create(&BTreeMap::from([("pods:1", b)])).unwrap_err().contains("calls itself b:1"));
+        assert!(
+            a.check_may_create(&BTreeMap::from([("pods:1", b)])).unwrap_err().contains("advertises the address b:1")
+        );
         assert!(a.check_may_create(&BTreeMap::from([("pods:1", a.clone())])).is_err());
     }
 }

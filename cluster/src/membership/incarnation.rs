@@ -35,7 +35,10 @@ impl NextIncarnation {
     pub async fn begin(self, environment: &Environment) -> io::Result<Incarnation> {
         match file::write_original(environment, KIND, self.incarnation.clone()).await {
             Err(error) if is_exhausted(&error) && read(environment).await?.0 == self.last => {
-                tracing::warn!(%error, "this start is not noted on the disk");
+                tracing::warn!(
+                    %error,
+                    "cannot record this start in the `incarnation` file; continuing with the previous record"
+                );
                 Ok(self.last)
             }
             written => written.map(|()| self.incarnation),
@@ -47,8 +50,8 @@ impl NextIncarnation {
 async fn read(environment: &Environment) -> io::Result<(Incarnation, bool)> {
     let read = file::read_original(environment, KIND).await.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => {
-            let advice =
-                "others cannot tell this node from a copy of it any more: start it with an empty directory and --join";
+            let advice = "without this file, other nodes cannot tell this node from an outdated copy, so move the data \
+                 directory aside and start with --join to add a new node";
             io::Error::new(error.kind(), format!("{error}; {advice}"))
         }
         _ => error,

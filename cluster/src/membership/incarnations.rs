@@ -78,7 +78,10 @@ impl Incarnations {
         let read = file::read_original::<Stored>(environment, KIND).await;
         let (stored, is_copy) = match read {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                tracing::warn!(%error, "an older copy of another node may go unnoticed");
+                tracing::warn!(
+                    %error,
+                    "cannot read the `incarnations` file, so an outdated copy of another node may go undetected"
+                );
                 Default::default()
             }
             stored => stored?.unwrap_or_default(),

@@ -263,7 +263,7 @@ impl StateMachine for Machine {
     }
 
     async fn snapshot(&self) -> io::Result<Snapshot> {
-        let stored = self.stored().ok_or_else(|| io::Error::other("there is no state to capture"))?;
+        let stored = self.stored().ok_or_else(|| io::Error::other("there is no metadata to snapshot yet"))?;
         let bytes = Bytes::from(stored.encode());
         Ok(Snapshot { durable: durable_of(&stored), chunks: Box::new(Chunks(bytes)) })
     }
@@ -280,7 +280,7 @@ impl StateMachine for Machine {
         let offset = durable.position.map(|position| position.offset);
         self.held().applied = durable;
         self.state.send_replace(Arc::new(stored.state));
-        tracing::info!(offset = offset.map(|offset| offset.0), "metadata installed");
+        tracing::info!(offset = offset.map(|offset| offset.0), "installed a snapshot of the cluster metadata");
         history::record(Observation::SnapshotInstalled { group: GroupId::METADATA, durable: offset });
         Ok(())
     }

@@ -26,19 +26,19 @@ pub struct Appended {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// No leader could be reached, or leadership was lost while the entry was under way. Try again with the same bytes.
-    #[error("no leader took the append")]
+    #[error("no leader accepted the write")]
     Unavailable,
     /// The deadline passed first. Try again with the same bytes.
-    #[error("no answer before the deadline")]
+    #[error("timed out waiting for a response")]
     Deadline,
     /// The payload exceeds the limit; nothing was appended.
-    #[error("the payload exceeds the limit of an append")]
+    #[error("the write exceeds the size limit of a log entry")]
     TooLarge,
     /// This node does not lead, or not in the term that [`Replica::propose`] was given; nothing was appended.
-    #[error("this node does not lead the partition")]
+    #[error("this node is not the partition's leader")]
     NotLeading,
     /// The leader's state machine does not admit the payload, see [`crate::StateMachine::admits`]; nothing was appended.
-    #[error("the leader does not admit the payload")]
+    #[error("the leader rejected the write")]
     NotAdmitted,
     /// The leader's disk is full; nothing was appended. Reads go on; try again when there is space.
     #[error("the leader's disk is full")]

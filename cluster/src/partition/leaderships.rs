@@ -48,7 +48,7 @@ impl Leaderships {
                 history::record(Observation::LeadershipGained { group, term });
             }
             None if is_news => {
-                tracing::debug!(group = group.0, "leads no more");
+                tracing::debug!(group = group.0, "no longer the leader");
                 history::record(Observation::LeadershipLost { group });
             }
             _ => {}

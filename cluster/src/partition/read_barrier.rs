@@ -28,10 +28,10 @@ pub(super) type Caller = oneshot::Sender<Result<Offset, WriteError>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the partition: ask the leader.
-    #[error("this node does not lead the partition")]
+    #[error("this node is not the partition's leader")]
     NotLeader,
     /// No majority confirmed the leadership before the deadline.
-    #[error("no majority confirmed the leader before the deadline")]
+    #[error("timed out waiting for a majority of replicas to confirm the leader")]
     Deadline,
     /// The replica is closing.
     #[error("the replica is closing")]

@@ -9,6 +9,7 @@ use crate::raft::spool::Spool;
 use crate::transport::{Lane, Reply, Request, Response, Transport};
 use crate::{envelope, message};
 use bytes::Bytes;
+use cluster_base::label::{GroupLabel, NodeLabel};
 use cluster_base::{Durable, GroupId, LogPosition, NodeId, SnapshotChunks, StateMachine};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,7 +51,7 @@ enum Fetched {
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The other node has lost it, too.
-    #[error("its store is lost, too")]
+    #[error("its store is also lost")]
     Gone,
     /// Any other reason; trying again may help.
     #[error(transparent)]
@@ -84,10 +85,10 @@ pub async fn fetch(
     let (position, membership) = match opened {
         Fetched::Opened { position: Some(position), membership } => (position, membership),
         Fetched::Gone => return Err(FetchError::Gone),
-        _ => return Err(io::Error::other("it has no state to give").into()),
+        _ => return Err(io::Error::other("it cannot provide a snapshot").into()),
     };
     if log.state().purged.is_some_and(|purged| position.offset < purged.offset) {
-        return Err(io::Error::other("its state is older than this log").into());
+        return Err(io::Error::other("its snapshot is too old for this node's log").into());
     }
     // All chunks are collected first, because a state is replaced only as a whole.
     let mut spool = Spool::create(&context.environment, group, transfer.id).await?;
@@ -96,7 +97,7 @@ pub async fn fetch(
         match transfer.next().await? {
             (Fetched::Chunk, chunk) => spool.push(chunk).await?,
             (Fetched::End, _) => break,
-            _ => return Err(io::Error::other("it has dropped the transfer").into()),
+            _ => return Err(io::Error::other("it aborted the transfer").into()),
         }
     }
     // The log continues after the new state.
@@ -160,13 +161,16 @@ impl Donors {
     }
 
     /// Answers one request for a chunk of the state that `machine` holds.
-    pub async fn serve(&self, from: NodeId, request: Request, machine: Arc<dyn StateMachine>, reply: Reply) {
+    pub async fn serve(&self, from: NodeLabel, request: Request, machine: Arc<dyn StateMachine>, reply: Reply) {
         let served = match envelope::decode(&request.header) {
-            Ok(fetch) => self.next((from, request.group), fetch, &machine).await,
+            Ok(fetch) => self.next((from.id, request.group), fetch, &machine).await,
             Err(error) => Err(error),
         };
         let (fetched, chunk) = served.unwrap_or_else(|error| {
-            tracing::warn!(%from, group = %request.group, %error, "a state could not be given to another replica");
+            tracing::warn!(
+                to = %from, group = %GroupLabel(request.group), %error,
+                "cannot send a snapshot to a replica that lost its store"
+            );
             (Fetched::Lost, None)
         });
         reply.send(Response { header: envelope::encode(&fetched), body: chunk.into_iter().collect() });

@@ -12,6 +12,7 @@ use super::rounds::{self, Proposal};
 use crate::raft::{Group, GroupContext, View};
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, NodeId, Offset, PartitionId, ReaderPosition, StateMachine, Term};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -217,7 +218,8 @@ async fn watch_leadership(inner: Arc<Inner>) {
         inner.publish(None);
         if !inner.is_closing.load(Ordering::Acquire) {
             let reason = inner.group.view().failure.unwrap_or_else(|| "its task ended".to_owned());
-            inner.context.environment.tasks.fail(format!("group {} has stopped: {reason}", inner.group.id()));
+            let group = GroupLabel(inner.group.id());
+            inner.context.environment.tasks.fail(format!("replication of {group} has stopped: {reason}"));
         }
         return;
     }

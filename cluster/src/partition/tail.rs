@@ -3,6 +3,7 @@
 use super::replica::Replica;
 use crate::log::Record;
 use crate::raft::{KIND_BLANK, KIND_DATA, KIND_MEMBERS};
+use cluster_base::label::GroupLabel;
 use cluster_base::{Committed, Offset, Payload, ReaderPosition};
 use std::io;
 
@@ -18,7 +19,7 @@ impl Replica {
         let log = self.inner.group.log();
         let records = log.read(from..end, bytes_max).await?;
         if records.first().is_none_or(|first| first.position.offset != from) {
-            let reason = format!("entry {from} of group {} has been purged", self.inner.group.id());
+            let reason = format!("entry {from} of {} has been purged", GroupLabel(self.inner.group.id()));
             return Err(io::Error::new(io::ErrorKind::NotFound, reason));
         }
         records.into_iter().map(committed).collect()
@@ -36,7 +37,7 @@ fn committed(record: Record) -> io::Result<Committed> {
         KIND_DATA => Payload::Data(record.payload),
         KIND_MEMBERS => Payload::Membership(record.payload),
         kind => {
-            let reason = format!("entry {} is of unknown kind {kind}", record.position);
+            let reason = format!("entry {} has unknown type {kind}", record.position);
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
     };

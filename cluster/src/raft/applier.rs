@@ -11,6 +11,7 @@ use super::types::{
 };
 use cluster_base::environment::{Tasks, lock};
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{
     Begun, Committed, DeferredWork, Durable, GroupId, HISTORY, LogPosition, Offset, Pace, Payload, StateMachine,
 };
@@ -82,7 +83,7 @@ impl Applier {
     async fn begin_change(&self) -> io::Result<tokio::sync::MutexGuard<'_, MachineAccess>> {
         let access = self.shared.access.lock().await;
         if access.is_closed {
-            return Err(io::Error::other(format!("group {} is closed", self.shared.group)));
+            return Err(io::Error::other(format!("the replica of {} is closed", GroupLabel(self.shared.group))));
         }
         Ok(access)
     }
@@ -184,7 +185,7 @@ impl Applier {
 
     /// Stops the node: a replica that could not apply an entry would differ from the others.
     fn fail(&self, at: LogPosition, error: &io::Error) {
-        self.shared.tasks.fail(format!("group {}: applying entry {at} failed: {error}", self.shared.group));
+        self.shared.tasks.fail(format!("cannot apply entry {at} of {}: {error}", GroupLabel(self.shared.group)));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -209,7 +210,7 @@ fn members_of(group: GroupId, durable: &Durable) -> io::Result<Members> {
         (_, Some(bytes)) => Members::decode(bytes),
         (None, None) => Ok(Members::default()),
         (Some(at), None) => {
-            let reason = format!("group {group}: the state at {at} has lost its membership");
+            let reason = format!("the state of {} at entry {at} has no membership record", GroupLabel(group));
             Err(io::Error::new(io::ErrorKind::InvalidData, reason))
         }
     }
@@ -250,7 +251,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
         let Some(chunks) = snapshot.0 else {
-            return Err(io::Error::other("a snapshot without bytes cannot be installed"));
+            return Err(io::Error::other("cannot install an empty snapshot"));
         };
         let mut access = self.begin_change().await?;
         access.deferred.finish_now().await;
@@ -258,7 +259,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let at = meta.last_log_id.as_ref().map(position);
         let durable = Durable { position: at, membership: Some(members.encode()) };
         self.shared.machine.install(durable, chunks).await.map_err(|error| {
-            self.shared.tasks.fail(format!("group {}: installing a snapshot failed: {error}", self.shared.group));
+            self.shared.tasks.fail(format!("cannot install a snapshot of {}: {error}", GroupLabel(self.shared.group)));
             error
         })?;
         *self.state() = State { applied: at, members };

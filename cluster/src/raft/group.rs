@@ -14,6 +14,7 @@ use crate::log::{Admitted, GroupLog, RECORD_OVERHEAD_BYTES};
 use crate::transport::{Reply, Request};
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, Offset, StateMachine, Term};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -73,14 +74,14 @@ pub struct Written {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
     /// This node does not lead; nothing was appended.
-    #[error("this node does not lead the group")]
+    #[error("this node is not the group's leader")]
     NotLeader(Option<NodeId>),
     /// This node leads, but may not write at the moment (its majority has not confirmed it, it is handing over, or its disk
     /// has filled up); nothing was appended. Try again in a moment.
-    #[error("the leader may not write at the moment")]
+    #[error("the leader cannot accept writes at the moment")]
     NotNow,
     /// The leadership was lost while the entry was under way; it may or may not be committed.
-    #[error("the leadership was lost while the entry was under way")]
+    #[error("leadership was lost while the entry was in flight")]
     Unknown,
     /// The group has stopped; the entry may or may not be committed.
     #[error("the group has stopped")]
@@ -107,7 +108,7 @@ impl Group {
         applier.set_opening(true);
         let store = LogStore::new(log.clone());
         let raft = Raft::build(context.node.0, raft_config, network.clone(), store, applier.clone()).await;
-        let raft = raft.map_err(|error| io::Error::other(format!("group {id} does not open: {error}")))?;
+        let raft = raft.map_err(|error| io::Error::other(format!("cannot start Raft: {error}")))?;
         applier.set_opening(false);
         raft.run();
         let watchdog = environment.tasks.spawn("watchdog", watchdog::watch(raft.clone()));
@@ -310,11 +311,14 @@ impl Group {
     /// As the leader, asks `to` to take over at once. The view shows whether it has. Fails without a transfer if `to` does not answer,
     /// because after a transfer has begun this leader takes no writes until another one is elected.
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
-        let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node does not lead yet"))?;
+        let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node is not the leader yet"))?;
         assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
         let follows = timeout(CONFIRM_TIMEOUT, self.network.confirm(to, &leadership.vote)).await.unwrap_or(false);
         if !follows && !cluster_base::planted::has("hands-over-blindly") {
-            return Err(io::Error::other(format!("node {to} does not follow this leader now")));
+            return Err(io::Error::other(format!(
+                "{} did not confirm this node as its leader",
+                self.network.transport.label(to)
+            )));
         }
         self.raft.trigger().transfer_leader(to.0).await.map_err(other)
     }
@@ -370,7 +374,7 @@ impl Group {
     pub async fn shutdown(&self) {
         self.watchdog.abort();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(group = %self.id, %error, "a group's task did not end cleanly");
+            tracing::warn!(group = %GroupLabel(self.id), %error, "a Raft task did not stop cleanly");
         }
         self.applier.close().await;
     }

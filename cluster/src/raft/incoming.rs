@@ -5,9 +5,10 @@ use super::spool::Spool;
 use super::types::{Ballot, Members, Snapshot, SnapshotData, SnapshotMeta, log_id};
 use super::wire::{SnapshotAnswer, SnapshotStep};
 use crate::envelope;
-use crate::transport::Reply;
+use crate::transport::{Reply, Transport};
 use bytes::Bytes;
 use cluster_base::environment::Environment;
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, SNAPSHOT_CHUNK_BYTES_MAX};
 use std::collections::BTreeMap;
 use std::io;
@@ -21,6 +22,8 @@ pub struct Incoming {
     group: GroupId,
     raft: Raft,
     environment: Environment,
+    /// For the names of nodes in log messages.
+    transport: Transport,
     transfers: Arc<Mutex<BTreeMap<NodeId, SnapshotTransfer>>>,
     /// Free bytes that the last snapshot needed, if it was refused because the disk did not have them; otherwise 0.
     lacking: Arc<AtomicU64>,
@@ -52,8 +55,8 @@ struct Receiving {
 }
 
 impl Incoming {
-    pub fn new(group: GroupId, raft: Raft, environment: Environment) -> Incoming {
-        Incoming { group, raft, environment, transfers: Arc::default(), lacking: Arc::default() }
+    pub fn new(group: GroupId, raft: Raft, environment: Environment, transport: Transport) -> Incoming {
+        Incoming { group, raft, environment, transport, transfers: Arc::default(), lacking: Arc::default() }
     }
 
     /// Handles a step of a transfer. The sender waits for each answer, so the steps of a transfer arrive in order.
@@ -62,7 +65,8 @@ impl Incoming {
         let incoming = self.clone();
         self.environment.tasks.spawn("snapshot", async move {
             let answer = incoming.take(from, step, chunk).await.unwrap_or_else(|error| {
-                tracing::warn!(group = %incoming.group, %from, %error, "a snapshot on its way in was dropped");
+                let (group, sender) = (GroupLabel(incoming.group), incoming.transport.label(from));
+                tracing::warn!(%group, from = %sender, %error, "discarded an incoming snapshot");
                 SnapshotAnswer::Lost
             });
             envelope::answer(reply, &answer);
@@ -130,13 +134,18 @@ impl Incoming {
                 self.lacking.store(needed, Ordering::Relaxed);
                 if !self.has_free(needed).await {
                     transfers.remove(&from);
-                    tracing::error!(group = %self.group, %from, needed, "a snapshot was refused: the disk has no room for it");
+                    let (group, sender) = (GroupLabel(self.group), self.transport.label(from));
+                    tracing::error!(
+                        %group, from = %sender, needed_bytes = needed,
+                        "rejected a snapshot because the disk does not have enough free space"
+                    );
                     return Ok(SnapshotAnswer::Lost);
                 }
                 self.lacking.store(0, Ordering::Relaxed);
                 let Receiving { vote, last, members, spool } = *receiving;
                 let meta = SnapshotMeta { last_log_id: Some(log_id(last)), last_membership: members.stored()? };
-                tracing::info!(group = %self.group, %from, position = %last, chunks, "installing a snapshot");
+                let (group, sender) = (GroupLabel(self.group), self.transport.label(from));
+                tracing::info!(%group, from = %sender, position = %last, chunks, "installing a snapshot");
                 let snapshot = Snapshot { meta, snapshot: SnapshotData(Some(Box::new(spool))) };
                 let incoming = self.clone();
                 self.environment

@@ -15,6 +15,7 @@ use crate::{envelope, message};
 use bytes::Bytes;
 use cluster_base::environment::{Backoff, Entropy};
 use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, NodeId, Offset};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -125,7 +126,7 @@ impl Client {
         let request = wire::VoteRequest::from(request);
         match self.network.log.state().is_covered_by(request.last) {
             true => Ok(request),
-            false => Err(unreachable(&io::Error::other("this replica has come back and lacks what it had before"))),
+            false => Err(unreachable(&io::Error::other("this replica was recreated and has not caught up yet"))),
         }
     }
 
@@ -153,7 +154,8 @@ impl Client {
         let members = super::types::Members::of_stored(&snapshot.meta.last_membership);
         let begin = SnapshotStep::Begin { transfer, vote: Ballot::from(&vote), last: position(&last), members };
         let timeout = self.network.stall_timeout;
-        tracing::info!(group = self.network.group.0, to = %self.target, position = %position(&last), "sending a snapshot");
+        let (group, to) = (GroupLabel(self.network.group), self.network.transport.label(self.target));
+        tracing::info!(%group, %to, position = %position(&last), "sending a snapshot");
         history::record(Observation::SnapshotSending { group: self.network.group });
         let mut answer = self.snapshot_step(&begin, Vec::new(), timeout).await?;
         // One chunk at a time, each after the answer to the one before.
@@ -319,7 +321,7 @@ fn until_cut<'s>(
         let next = tokio::select! {
             biased;
             () = &mut cut => {
-                let reason = io::Error::other("the follower is too far behind for the log");
+                let reason = io::Error::other("the follower needs entries that are no longer in the log");
                 Some(Err(RPCError::Network(NetworkError::new(&reason))))
             }
             result = results.next() => result,
@@ -357,7 +359,7 @@ fn stream_result(answer: Appended) -> Result<StreamAppendResult<TypeConfig>, Err
         // Of an unreachable member openraft waits before it tries again.
         Appended::NoSpace => Err(unreachable(&io::Error::other("the follower's disk is full"))),
         Appended::Aborted => {
-            let reason = io::Error::other("the follower's stream broke");
+            let reason = io::Error::other("the replication stream to the follower was interrupted");
             Err(RPCError::Network(NetworkError::new(&reason)))
         }
     }

@@ -44,9 +44,9 @@ pub fn have_diverged(own: LogPosition, other: LogPosition, own_there: Option<Log
 /// Tells the operator that other nodes have gone on from an earlier state than this one's; `sign`: how that shows.
 pub fn divergence(sign: &str) -> String {
     format!(
-        "{sign}: other nodes were restored from an older backup or snapshot. This directory may have acked events that they lack, so keep \
-         a copy of it. To go on from it, restore all nodes again and start this one first; to go on from theirs, start it with an empty \
-         directory and --join"
+        "{sign}. Other nodes were restored from an older backup or snapshot. This directory may contain acknowledged \
+         events that they lack, so do not delete it. To continue from this node's data, restore all nodes again and \
+         start this node first. To continue from their data, move this directory aside and start with --join"
     )
 }
 

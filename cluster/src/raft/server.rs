@@ -16,10 +16,11 @@ use super::restored::{CommittedElsewhere, divergence, overwrites};
 use super::types::{Ballot, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, VoteAnswer, VoteRequest};
 use crate::log::{Admitted, GroupLog, GroupState, Log, RECORD_OVERHEAD_BYTES};
-use crate::transport::{Reply, Request};
+use crate::transport::{Reply, Request, Transport};
 use crate::{envelope, message};
 use bytes::Bytes;
 use cluster_base::environment::{Environment, lock};
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, Offset, Term};
 use futures::{Stream, StreamExt, stream};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
@@ -56,6 +57,8 @@ pub struct Server {
     log: Log,
     group_log: GroupLog,
     environment: Environment,
+    /// For the names of nodes in log messages.
+    transport: Transport,
     streams: Streams,
     incoming: Incoming,
     /// How long members wait for an answer.
@@ -69,7 +72,7 @@ pub struct Server {
 impl Server {
     pub fn new(context: &GroupContext, group: GroupId, raft: Raft) -> Server {
         let environment = context.environment.clone();
-        let incoming = Incoming::new(group, raft.clone(), environment.clone());
+        let incoming = Incoming::new(group, raft.clone(), environment.clone(), context.transport.clone());
         let (node, log, group_log) = (context.node, context.log.clone(), context.log.group(group));
         let stall_timeout = context.config.stall_timeout;
         Server {
@@ -79,6 +82,7 @@ impl Server {
             committed_at_start: group_log.state().committed,
             group_log,
             environment,
+            transport: context.transport.clone(),
             streams: Arc::default(),
             incoming,
             stall_timeout,
@@ -104,10 +108,11 @@ impl Server {
             message::PRE_VOTE => self.pre_vote(&request.header, reply),
             message::TRANSFER => self.transfer(&request.header, reply),
             message::SNAPSHOT => self.incoming.accept(from, &request.header, body, reply),
-            kind => Err(io::Error::new(io::ErrorKind::InvalidData, format!("request of unknown kind {kind}"))),
+            kind => Err(io::Error::new(io::ErrorKind::InvalidData, format!("unknown request type {kind}"))),
         };
         if let Err(error) = taken {
-            tracing::warn!(%from, group = %request.group, %error, "a member's request was refused");
+            let (from, group) = (self.transport.label(from), GroupLabel(request.group));
+            tracing::warn!(%from, %group, %error, "rejected a Raft request");
         }
     }
 
@@ -168,8 +173,10 @@ impl Server {
         if own.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
             return Ok(());
         }
-        let reason =
-            divergence(&format!("group {} has gone on without entry {committed}, which is committed here", self.group));
+        let reason = divergence(&format!(
+            "{} has continued without entry {committed}, which this node has committed",
+            GroupLabel(self.group)
+        ));
         self.environment.tasks.fail(reason.clone());
         Err(io::Error::other(reason))
     }
@@ -216,7 +223,7 @@ impl Server {
     fn transfer(&self, header: &Bytes, reply: Reply) -> io::Result<()> {
         let transfer: LeadershipTransfer = envelope::decode(header)?;
         if NodeId(transfer.to) == self.node && !self.log.accepts_appends() {
-            return Err(io::Error::other("the disk is full: this node does not take leadership over"));
+            return Err(io::Error::other("this node cannot become the leader because its disk is full"));
         }
         let from: Vote = transfer.from.into();
         let request = TransferLeaderRequest::new(from, transfer.to, transfer.last.map(log_id));

@@ -67,7 +67,9 @@ impl Spool {
 
     /// Takes the next chunk.
     pub async fn push(&mut self, chunk: Bytes) -> io::Result<()> {
-        let Some(file) = self.file.clone() else { return Err(io::Error::other("spool is closed")) };
+        let Some(file) = self.file.clone() else {
+            return Err(io::Error::other("the snapshot's temporary file is closed"));
+        };
         let position = self.bytes;
         let entry = Chunk { position, bytes: chunk.len(), checksum: crc32c::crc32c(&chunk) };
         let write = move || file.write_at(&mut [IoSlice::new(&chunk)], position);
@@ -82,7 +84,9 @@ impl Spool {
 impl SnapshotChunks for Spool {
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let Some(chunk) = self.chunks.get(self.read).copied() else { return Ok(None) };
-        let Some(file) = self.file.clone() else { return Err(io::Error::other("spool is closed")) };
+        let Some(file) = self.file.clone() else {
+            return Err(io::Error::other("the snapshot's temporary file is closed"));
+        };
         let read = move || -> io::Result<Bytes> {
             let mut buffer = vec![0; chunk.bytes];
             file.read_at(&mut buffer, chunk.position)?;
@@ -90,7 +94,7 @@ impl SnapshotChunks for Spool {
         };
         let bytes = self.environment.tasks.blocking(read).await?;
         if crc32c::crc32c(&bytes) != chunk.checksum {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a received snapshot changed on the disk"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "a received snapshot was corrupted on disk"));
         }
         self.read += 1;
         Ok(Some(bytes))
@@ -103,7 +107,10 @@ impl Drop for Spool {
         let (disk, path) = (self.environment.disk.clone(), self.path.clone());
         // Removing a file is quick enough to be done here. If it fails, the file is removed at the next start.
         if let Err(error) = disk.remove(&path) {
-            tracing::debug!(%error, path = %path.display(), "a received snapshot's file stays until the next start");
+            tracing::debug!(
+                %error, path = %path.display(),
+                "cannot delete a snapshot's temporary file; the next start will retry"
+            );
         }
     }
 }

@@ -111,7 +111,7 @@ pub fn unpack(at: LogPosition, kind: u8, payload: Bytes) -> io::Result<Entry> {
         KIND_BLANK => EntryPayload::Blank,
         KIND_DATA => EntryPayload::Normal(Data(payload)),
         KIND_MEMBERS => EntryPayload::Membership(Members::decode(&payload)?.membership()?),
-        kind => return Err(invalid(format!("log entry {at} of unknown kind {kind}"))),
+        kind => return Err(invalid(format!("log entry {at} has unknown type {kind}"))),
     };
     Ok(Entry { log_id: log_id(at), payload })
 }
@@ -141,12 +141,12 @@ pub fn join_append(append: Append, mut body: Bytes) -> io::Result<AppendEntriesR
     for head in append.entries {
         let bytes = head.bytes as usize;
         if bytes > body.len() {
-            return Err(invalid(format!("append ends inside entry {}", head.position)));
+            return Err(invalid(format!("the append request is truncated in entry {}", head.position)));
         }
         entries.push(unpack(head.position, head.kind, body.split_to(bytes))?);
     }
     if !body.is_empty() {
-        return Err(invalid(format!("append has {} bytes behind its last entry", body.len())));
+        return Err(invalid(format!("the append request has {} extra bytes after its last entry", body.len())));
     }
     Ok(AppendEntriesRequest {
         vote: append.vote.into(),

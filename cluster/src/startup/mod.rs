@@ -23,6 +23,7 @@ use crate::requests::RequestHandler;
 use crate::transport::{self, Gate, Limits, Transport};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
+use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, StateMachine};
 use std::io;
 use std::sync::Arc;
@@ -74,9 +75,11 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let config = Arc::new(config);
     environment.disk.lock().map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock => Error::InUse,
-        _ => disk("locking the data directory")(error),
+        _ => disk("cannot lock the data directory")(error),
     })?;
-    raft::spool::remove_leftovers(&environment).await.map_err(disk("removing what a transfer left behind"))?;
+    raft::spool::remove_leftovers(&environment)
+        .await
+        .map_err(disk("cannot delete the temporary files of an interrupted snapshot transfer"))?;
     // Which node this is: by its data directory, or by the cluster that it enters or creates.
     let listener = listen(&environment, &config).await?;
     let found = directory::inspect(&environment, &config).await?;
@@ -92,9 +95,11 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     let own = identify(&environment, &config, found.identity, &address, &listener, &gate, &*host).await?;
     // The metadata group says which partitions are here.
     let machine = Machine::new(&environment, own.node, found.metadata).publishing_to(states);
-    let incarnations = Incarnations::read(&environment).await.map_err(disk("reading the file `incarnations`"))?;
+    let incarnations = Incarnations::read(&environment).await.map_err(disk("cannot read the `incarnations` file"))?;
     if config.is_restored {
-        tracing::warn!("--restored: this directory is taken for the newest; leave the flag out from the next start on");
+        tracing::warn!(
+            "--restored is set, so this data directory is trusted to be current; omit the flag from the next start"
+        );
         incarnations.forget();
     }
     let identity = transport::Identity { cluster: own.cluster, node: own.node };
@@ -119,7 +124,7 @@ pub async fn start(environment: Environment, config: Config, host: Arc<dyn Host>
     // From now on its log must not be empty.
     if !own.has_taken_part {
         let member = Identity::Member { cluster: own.cluster, node: own.node };
-        identity::write(&environment, member).await.map_err(disk("writing the identity"))?;
+        identity::write(&environment, member).await.map_err(disk("cannot write the `identity` file"))?;
     }
     node.spawn("decide", controller::decide(node.clone()));
     node.spawn("hosting", hosting::run(node.clone(), opening));
@@ -132,13 +137,13 @@ async fn begin_incarnation(node: &Node, requests: &RequestHandler) -> Result<(),
     let environment = node.environment();
     let next = NextIncarnation::draw(environment, node.context.log.synced())
         .await
-        .map_err(disk("reading the file `incarnation`"))?;
+        .map_err(disk("cannot read the `incarnation` file"))?;
     rejoin::ask_others(node, requests, next.incarnation.clone(), next.is_copy || node.incarnations.is_copy()).await?;
-    let incarnation = next.begin(environment).await.map_err(disk("writing the file `incarnation`"))?;
+    let incarnation = next.begin(environment).await.map_err(disk("cannot write the `incarnation` file"))?;
     // Written at every start, so that every backup contains this file, whose creation time shows that it is a copy.
     match node.incarnations.write(environment, true).await {
         Err(error) if is_exhausted(&error) => {}
-        written => written.map_err(disk("writing the file `incarnations`"))?,
+        written => written.map_err(disk("cannot write the `incarnations` file"))?,
     }
     requests.set_incarnation(incarnation);
     Ok(())
@@ -168,7 +173,7 @@ fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddre
     let cluster = match &config.advertised_address {
         Some(advertised) => advertised.clone(),
         None if config.cluster_address.ends_with(":0") => {
-            listener.local_address().map_err(disk("asking for the address listened on"))?
+            listener.local_address().map_err(disk("cannot get the address of the cluster port"))?
         }
         None => config.cluster_address.clone(),
     };
@@ -180,8 +185,8 @@ fn own_address(config: &Config, listener: &dyn Listener, last: Option<&NodeAddre
             was_cluster = last.cluster,
             http = address.http,
             cluster = address.cluster,
-            "this node had other addresses when it last ran; if that is not meant, start it with --http-addr and \
-             --cluster-addr as before"
+            "this node's addresses have changed since its last run; if that is unintended, restart it with the \
+             previous --http-addr and --cluster-addr"
         );
     }
     Ok(address)
@@ -193,8 +198,8 @@ fn check_reachable(config: &Config, own: &str) -> Result<(), Error> {
     let other = config.join.iter().find(|member| is_loopback(member) == Some(false));
     let Some(other) = other.filter(|_| is_loopback(own) == Some(true)) else { return Ok(()) };
     Err(Error::Config(format!(
-        "this node's cluster address {own} is reached from this machine alone, and {other}, which it is to join, is not: give it \
-         the address that {other} reaches it at, such as 10.0.0.5:3601"
+        "this node's cluster address {own} is a loopback address, so {other} cannot connect to it; set --cluster-addr \
+         to an address that {other} can reach, such as 10.0.0.5:3601"
     )))
 }
 
@@ -228,12 +233,12 @@ async fn identify(
         None => {
             check_reachable(config, &address.cluster)?;
             let entry = environment.entropy.next_u128().max(1);
-            write(Identity::Entering { entry }).await.map_err(disk("writing the identity"))?;
+            write(Identity::Entering { entry }).await.map_err(disk("cannot write the `identity` file"))?;
             entry
         }
     };
     if config.join.is_empty() {
-        let reason = "this data directory was about to enter a cluster: say again which member to join";
+        let reason = "this node has not finished joining a cluster; start it again with --join";
         return Err(Error::Config(reason.to_owned()));
     }
     let answering = answering();
@@ -243,8 +248,8 @@ async fn identify(
     let Entrance::Entered(cluster, node) = entrance.map_err(Error::Refused)? else {
         return begin_cluster(environment).await;
     };
-    write(Identity::Entered { cluster, node }).await.map_err(disk("writing the identity"))?;
-    tracing::info!(%cluster, %node, "entered the cluster");
+    write(Identity::Entered { cluster, node }).await.map_err(disk("cannot write the `identity` file"))?;
+    tracing::info!(%cluster, node = %NodeLabel { id: node, name: Some(address.name.clone()) }, "joined the cluster");
     history::record(Observation::NodeJoined);
     Ok(OwnNode { cluster, node, is_founding: false, has_taken_part: false })
 }
@@ -252,8 +257,10 @@ async fn identify(
 /// Makes this the first node of a new cluster, which [`create_cluster`] creates once the node has opened its log.
 async fn begin_cluster(environment: &Environment) -> Result<OwnNode, Error> {
     let cluster = ClusterId(environment.entropy.next_u128());
-    identity::write(environment, Identity::Founding { cluster }).await.map_err(disk("writing the identity"))?;
-    tracing::info!(%cluster, "creating a cluster");
+    identity::write(environment, Identity::Founding { cluster })
+        .await
+        .map_err(disk("cannot write the `identity` file"))?;
+    tracing::info!(%cluster, "creating a new cluster");
     Ok(OwnNode::founding(cluster))
 }
 
@@ -280,7 +287,7 @@ async fn check_same_cluster(
             }
             Ok((_, JoinResponse::Noted | JoinResponse::Entered(_))) => return Ok(()),
             Ok(_) => {}
-            Err(error) => tracing::debug!(%address, %error, "a member to join did not answer"),
+            Err(error) => tracing::debug!(%address, %error, "a node listed in --join did not respond"),
         }
     }
     Ok(())
@@ -342,7 +349,7 @@ async fn open_metadata(node: &Arc<Node>, own: &OwnNode) -> Result<(), Error> {
         create_cluster(node).await?;
         level::raise(node).await;
     }
-    node.host().starting("no member of the cluster has told it what the cluster is yet");
+    node.host().starting("waiting for the cluster metadata from the other nodes");
     let mut states = node.machine.watch();
     loop {
         let known = states.wait_for(|state| state.cluster.is_some() && state.nodes.contains_key(&node.id()));
@@ -351,7 +358,12 @@ async fn open_metadata(node: &Arc<Node>, own: &OwnNode) -> Result<(), Error> {
                 return Err(Error::Left { cluster: node.cluster, node: node.id() });
             }
             Ok(_) => return Ok(()),
-            Err(_) => tracing::warn!("still waiting for the cluster's metadata from the other nodes"),
+            Err(_) => {
+                tracing::warn!(
+                    "still waiting for the cluster metadata; check that the other nodes are running and can reach \
+                     this node"
+                )
+            }
         }
     }
 }
@@ -368,7 +380,9 @@ async fn create_cluster(node: &Arc<Node>) -> Result<(), Error> {
     };
     match controller::propose_until_decided(node, &command).await {
         Outcome::Done => Ok(()),
-        outcome => Err(Error::Refused(format!("the cluster could not be made: {outcome:?}"))),
+        _ => Err(Error::Refused(
+            "cannot create the cluster: the metadata in this data directory conflicts with a new cluster".to_owned(),
+        )),
     }
 }
 
@@ -378,7 +392,7 @@ async fn remember_incarnations(node: Arc<Node>) {
         sleep(INCARNATIONS_INTERVAL).await;
         match node.incarnations.write(node.environment(), false).await {
             Err(error) if !is_exhausted(&error) => {
-                return node.environment().tasks.fail(format!("writing the file `incarnations`: {error}"));
+                return node.environment().tasks.fail(format!("cannot write the `incarnations` file: {error}"));
             }
             _ => {}
         }
@@ -391,10 +405,10 @@ async fn persist(node: Arc<Node>, replica: Replica) {
         match node.machine.persist_next().await {
             Ok(()) => replica.durable_moved(),
             Err(error) if is_exhausted(&error) => {
-                tracing::error!(%error, "the metadata was not written now; it is tried again");
+                tracing::error!(%error, "cannot write the `metadata` file; retrying");
                 sleep(DISK_RETRY).await;
             }
-            Err(error) => return node.environment().tasks.fail(format!("writing the metadata failed: {error}")),
+            Err(error) => return node.environment().tasks.fail(format!("cannot write the `metadata` file: {error}")),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::node::Node;
 use crate::raft::{divergence, have_diverged};
 use crate::requests::RequestHandler;
 use crate::transport::Incarnation;
+use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, NodeState};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +71,8 @@ pub async fn ask_others(
         answers.note(node.known_nodes());
         let is_refused = answers.round(node, requests, &question).await?;
         answers.members.extend(requests.callers());
-        let missing: Vec<String> = answers.members.difference(&answers.settled).map(NodeId::to_string).collect();
+        let missing: Vec<String> =
+            answers.members.difference(&answers.settled).map(|id| node.label(*id).to_string()).collect();
         if !is_refused && begun.elapsed() >= if missing.is_empty() { wait_min } else { wait_max } {
             for (group, committed) in answers.committed.into_values().flatten() {
                 check_history(node, group, committed)?;
@@ -83,7 +85,11 @@ pub async fn ask_others(
         if !is_refused && !missing.is_empty() && last_logged.as_ref() != Some(&missing) {
             let reason = why_it_waits(config.is_restored, is_copy, &missing.join(", "));
             node.host().starting(&reason);
-            tracing::warn!(%reason, "this node waits");
+            // With `wait_for_all` alone, waiting is part of every restart.
+            match config.is_restored || is_copy {
+                true => tracing::warn!(%reason, "waiting for other nodes before starting"),
+                false => tracing::info!(%reason, "waiting for other nodes before starting"),
+            }
             last_logged = Some(missing);
         }
         sleep(ROUND_PAUSE).await;
@@ -96,7 +102,8 @@ fn check_history(node: &Node, group: GroupId, other: LogPosition) -> Result<(), 
     let log = node.context.log.group(group);
     match log.state().committed {
         Some(own) if have_diverged(own, other, log.position(other.offset)) => Err(Error::Stale(divergence(&format!(
-            "group {group} has gone on without entry {own}, which is committed here"
+            "{} has continued without entry {own}, which this node has committed",
+            GroupLabel(group)
         )))),
         _ => Ok(()),
     }
@@ -104,15 +111,13 @@ fn check_history(node: &Node, group: GroupId, other: LogPosition) -> Result<(), 
 
 fn why_it_waits(is_restored: bool, is_copy: bool, missing: &str) -> String {
     if is_restored {
-        return format!(
-            "node {missing} may have a newer backup, and is waited for up to {} s",
-            RESTORED_WAITS.as_secs()
-        );
+        return format!("waiting up to {} s for {missing}, which may have a newer backup", RESTORED_WAITS.as_secs());
     }
     format!(
-        "{}, and node {missing} has not said yet whether this node has run since. If that node has moved, name it with --join; if it \
-         is lost or of version 0.1.0, and this directory is the newest, start with --restored",
-        if is_copy { "its data directory was copied or restored" } else { "wait_for_all is set" },
+        "{}, so this node is waiting for {missing} to confirm that its data is current. If a node has moved, add its \
+         new address to --join. If a node is lost or runs version 0.1.0, and this directory is current, start with \
+         --restored",
+        if is_copy { "the data directory was copied or restored" } else { "wait_for_all is set" },
     )
 }
 
@@ -142,8 +147,8 @@ impl Responses {
                     // tell: both histories may have the same terms and leaders.
                     if restored.is_some_and(|restored| node.incarnations.is_older(other.node, &restored)) {
                         return Err(Error::Stale(divergence(&format!(
-                            "node {} has gone back behind what is known here",
-                            other.node
+                            "{} is running with older data than this node has seen from it",
+                            node.label(other.node)
                         ))));
                     }
                     self.committed.insert(other.node, committed);

@@ -47,7 +47,8 @@ impl Authority {
 
     /// Goes on with the key of a CA that [`Authority::create`] has made. The CA's name follows from its key.
     pub fn with_key(pem: &str) -> Result<Authority, Error> {
-        let key = KeyPair::from_pem(pem).map_err(|_| Error::Key("it has no private key in PEM".to_owned()))?;
+        let key = KeyPair::from_pem(pem)
+            .map_err(|_| Error::Key("the file contains no private key in PEM format".to_owned()))?;
         Ok(Authority { issuer: Issuer::new(own_parameters(&key), key) })
     }
 

@@ -76,7 +76,9 @@ impl Configuration {
             server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             return Ok(Configuration { certificate, server: Arc::new(server), client: None });
         }
-        let roots = roots.ok_or_else(|| Error::Authority("nodes need a CA to recognise each other".to_owned()))?;
+        let roots = roots.ok_or_else(|| {
+            Error::Authority("nodes need a certificate authority (CA) to authenticate each other".to_owned())
+        })?;
         let callees = Arc::new(AnyHost { roots, algorithms: provider.signature_verification_algorithms });
         check_own(&own.cert, &certificate, &callees, &*callers)?;
         let client = ClientConfig::builder_with_details(provider, time);
@@ -91,9 +93,12 @@ impl Configuration {
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let all: Vec<_> = CertificateDer::pem_slice_iter(without_byte_order_mark(pem))
         .collect::<Result<_, _>>()
-        .map_err(|_| "it is damaged or cut off")?;
+        .map_err(|_| "the file is corrupt or truncated")?;
     match all.is_empty() {
-        true => Err("it has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----".to_owned()),
+        true => {
+            Err("the file contains no certificate in PEM format, which starts with -----BEGIN CERTIFICATE-----"
+                .to_owned())
+        }
         false => Ok(all),
     }
 }
@@ -106,12 +111,15 @@ fn without_byte_order_mark(text: &[u8]) -> &[u8] {
 fn certified_key(pem: &Pem, provider: &CryptoProvider) -> Result<(Arc<CertifiedKey>, Certificate), Error> {
     let chain = certificates(&pem.certificate).map_err(Error::Certificate)?;
     let certificate = Certificate::read(&chain[0])
-        .ok_or_else(|| Error::Certificate("it is no X.509 certificate of version 3".to_owned()))?;
-    let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&pem.key))
-        .map_err(|_| Error::Key("it has no private key in PEM, or one with a passphrase".to_owned()))?;
+        .ok_or_else(|| Error::Certificate("the certificate is not a valid X.509 version 3 certificate".to_owned()))?;
+    let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&pem.key)).map_err(|_| {
+        Error::Key("the file contains no private key in PEM format, or the key is protected by a passphrase".to_owned())
+    })?;
     let own = CertifiedKey::from_der(chain, key, provider).map_err(|error| match error {
-        rustls::Error::InconsistentKeys(_) => Error::Key("it is the key of another certificate".to_owned()),
-        _ => Error::Key("it is not RSA of 2,048 to 4,096 bits, ECDSA P-256 or P-384, or Ed25519".to_owned()),
+        rustls::Error::InconsistentKeys(_) => Error::Key("the key does not match the certificate".to_owned()),
+        _ => Error::Key(
+            "unsupported key type; use RSA with 2,048 to 4,096 bits, ECDSA P-256 or P-384, or Ed25519".to_owned(),
+        ),
     })?;
     Ok((Arc::new(own), certificate))
 }
@@ -119,7 +127,9 @@ fn certified_key(pem: &Pem, provider: &CryptoProvider) -> Result<(Arc<CertifiedK
 fn roots(pem: &[u8]) -> Result<Arc<RootCertStore>, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(pem).map_err(Error::Authority)? {
-        roots.add(certificate).map_err(|_| Error::Authority("one of its certificates cannot be read".to_owned()))?;
+        roots
+            .add(certificate)
+            .map_err(|_| Error::Authority("the file contains a certificate that cannot be parsed".to_owned()))?;
     }
     Ok(Arc::new(roots))
 }
@@ -132,12 +142,16 @@ fn check_own(
     callers: &dyn ClientCertVerifier,
 ) -> Result<(), Error> {
     if certificate.name.is_none() {
-        return Err(Error::Certificate("it has no DNS name among its subject alternative names".to_owned()));
+        return Err(Error::Certificate(
+            "the certificate has no DNS name among its subject alternative names".to_owned(),
+        ));
     }
     let (own, between, then) = (&chain[0], &chain[1..], UnixTime::since_unix_epoch(certificate.expires));
     match callees.verify(own, between, then).and_then(|()| callers.verify_client_cert(own, between, then)) {
         Ok(_) | Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { .. })) => Ok(()),
-        Err(rustls::Error::InvalidCertificate(why)) => Err(Error::Certificate(format!("it {}", flaw(&why)))),
+        Err(rustls::Error::InvalidCertificate(why)) => {
+            Err(Error::Certificate(format!("the certificate {}", flaw(&why))))
+        }
         Err(other) => Err(Error::Certificate(other.to_string())),
     }
 }

@@ -42,7 +42,8 @@ impl Tls {
         let name = self.certificate().name.filter(|_| self.purpose == Purpose::Nodes);
         if let Some(name) = name.filter(|name| !next.certificate.has_name(name)) {
             return Err(Error::Certificate(format!(
-                "its first DNS name is not {name}, by which the others know this node"
+                "the certificate's first DNS name must remain {name}, because other nodes identify this node by that \
+                 name"
             )));
         }
         *write_lock(&self.current) = next;

@@ -21,12 +21,14 @@ pub enum Error {
 pub(super) fn explained(error: io::Error) -> io::Error {
     let Some(refusal) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else { return error };
     let why = match refusal {
-        rustls::Error::InvalidCertificate(why) => format!("its certificate {}", flaw(why)),
-        rustls::Error::NoCertificatesPresented => "it has shown no certificate".to_owned(),
+        rustls::Error::InvalidCertificate(why) => format!("the peer's certificate {}", flaw(why)),
+        rustls::Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            "it says that this node's certificate has expired".to_owned()
+            "the peer reports that this node's certificate has expired".to_owned()
         }
-        rustls::Error::AlertReceived(alert) => format!("it refuses this node's certificate or settings ({alert:?})"),
+        rustls::Error::AlertReceived(alert) => {
+            format!("the peer rejected this node's certificate or TLS settings (TLS alert {alert:?})")
+        }
         other => format!("TLS failed: {other}"),
     };
     io::Error::new(io::ErrorKind::InvalidData, why)
@@ -39,8 +41,8 @@ pub(super) fn flaw(why: &CertificateError) -> String {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired".to_owned(),
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => "is not valid yet".to_owned(),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "lacks an extended key usage: nodes need serverAuth and clientAuth, clients the second".to_owned()
+            "lacks an extended key usage: nodes need serverAuth and clientAuth, and clients need clientAuth".to_owned()
         }
-        other => format!("is refused: {other}"),
+        other => format!("is invalid: {other}"),
     }
 }

@@ -45,13 +45,16 @@ fn files_that_do_not_belong_together_are_named() {
         (authority.for_node("one", &[], today()).unwrap(), authority.for_node("two", &[], today()).unwrap());
     let good = pem(&one, &ca);
     let refusal = |pem: Pem| format!("{:?}", node(&pem).unwrap_err());
-    assert!(refusal(pem(&one, &other_ca)).starts_with("Certificate(\"it is not signed by the CA"));
+    assert!(refusal(pem(&one, &other_ca)).starts_with("Certificate(\"the certificate is not signed by the CA"));
+    assert!(refusal(Pem { key: two.key.reveal().into(), ..good.clone() }).starts_with("Key(\"the key does not match"));
     assert!(
-        refusal(Pem { key: two.key.reveal().into(), ..good.clone() }).starts_with("Key(\"it is the key of another")
+        refusal(Pem { key: good.certificate.clone(), ..good.clone() })
+            .starts_with("Key(\"the file contains no private key")
     );
-    assert!(refusal(Pem { key: good.certificate.clone(), ..good.clone() }).starts_with("Key(\"it has no private key"));
-    assert!(refusal(Pem { certificate: good.key.clone(), ..good.clone() }).contains("it has no certificate"));
-    assert!(refusal(Pem { certificate: good.certificate[..200].to_vec(), ..good.clone() }).contains("cut off"));
+    assert!(
+        refusal(Pem { certificate: good.key.clone(), ..good.clone() }).contains("the file contains no certificate")
+    );
+    assert!(refusal(Pem { certificate: good.certificate[..200].to_vec(), ..good.clone() }).contains("truncated"));
     assert!(refusal(Pem { authority: Some(Vec::new()), ..good.clone() }).starts_with("Authority"));
     assert!(refusal(pem(&authority.for_client("one", today()).unwrap(), &ca)).contains("no DNS name"));
 }
@@ -71,7 +74,7 @@ async fn an_expired_certificate_is_refused_until_it_is_replaced() {
     let (authority, ca) = Authority::create(Algorithm::Ed25519, today()).unwrap();
     let caller = node(&pem(&authority.for_node("one", &[], today()).unwrap(), &ca)).unwrap();
     let other = node(&pem(&authority.for_node("two", &[], NOW - 2 * DAY..NOW - DAY).unwrap(), &ca)).unwrap();
-    assert_eq!(call(&caller, &other).await.unwrap_err().to_string(), "its certificate has expired");
+    assert_eq!(call(&caller, &other).await.unwrap_err().to_string(), "the peer's certificate has expired");
     let again = Authority::with_key(ca.key.reveal()).unwrap();
     let renewed = pem(&again.for_node("two", &[], today()).unwrap(), &ca);
     other.replace(&renewed).unwrap();

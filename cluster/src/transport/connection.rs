@@ -31,13 +31,15 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
+/// How long a node may be unreachable before a warning is logged. A node that was stopped cleanly looks the same as one that has
+/// crashed, so this is long enough for a restart.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+
 /// All calls from this node to one peer on one lane.
 pub(super) struct Connection {
     shared: Arc<Shared>,
     to: NodeId,
     lane: Lane,
-    /// The peer's name in errors.
-    name: Arc<str>,
     heard: Heard,
     answered: Heard,
     state: Mutex<State>,
@@ -57,6 +59,10 @@ struct State {
     /// The failure that was last logged. It is logged again only if it changes, so that a peer that is down for a day does not fill
     /// the log.
     logged: Option<Arc<str>>,
+    /// When the first failure since the last response occurred.
+    failing_since: Option<Instant>,
+    /// Whether the warning that the peer is unreachable was logged since the last response.
+    has_warned: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -77,35 +83,56 @@ enum Link {
 /// Why a connection has ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("no call came for a while")]
+    #[error("the connection was idle")]
     Unused,
-    #[error("no answer came in time")]
+    #[error("timed out waiting for a response")]
     Stalled,
-    #[error("its address is not known")]
+    #[error("the node's address is unknown")]
     NoAddress,
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("another process took the node's place")]
+    #[error("the node has restarted, or another process has replaced it")]
     Over,
-    #[error("it has to show its certificate from now on")]
+    #[error("the cluster now requires TLS with the node's certificate")]
     Barred,
-    #[error("reading failed")]
+    #[error("read failed")]
     Read(#[from] ReadError),
-    #[error("writing failed")]
+    #[error("write failed")]
     Write(#[source] io::Error),
-    #[error("the node stops")]
+    #[error("this node is stopping")]
     Stopped,
+}
+
+impl End {
+    /// Whether a peer that starts or stops cleanly can cause this. Such a failure deserves a warning only if it lasts.
+    fn occurs_during_restarts(&self) -> bool {
+        match self {
+            End::Stalled | End::Dial(DialError::Certificate(_) | DialError::Handshake(ReadError::Malformed(_))) => {
+                false
+            }
+            End::Read(error) => error.is_disconnect(),
+            End::Write(error) => error.kind() != io::ErrorKind::TimedOut,
+            End::Unused | End::NoAddress | End::Dial(_) | End::Over | End::Barred | End::Stopped => true,
+        }
+    }
 }
 
 impl Connection {
     pub(super) fn new(shared: Arc<Shared>, to: NodeId, lane: Lane) -> Connection {
         let limits = CallLimits { calls_max: shared.limits.calls_max, queue_bytes_max: shared.limits.queue_bytes_max };
         let backoff = Backoff::new(shared.limits.backoff_min, shared.limits.backoff_max);
-        let state = State { calls: Calls::new(limits), link: Link::Idle, backoff, used: Instant::now(), logged: None };
+        let state = State {
+            calls: Calls::new(limits),
+            link: Link::Idle,
+            backoff,
+            used: Instant::now(),
+            logged: None,
+            failing_since: None,
+            has_warned: false,
+        };
         Connection {
             to,
             lane,
-            name: format!("node {to}").into(),
             heard: shared.heard.of(to),
             answered: shared.answered.of(to),
             shared,
@@ -159,6 +186,11 @@ impl Connection {
         state.link = Link::Running { number, is_connected: false };
         let run = Run { connection: self.clone(), number };
         self.shared.environment.tasks.spawn("transport-connection", run.drive());
+    }
+
+    /// The peer's name in errors and log messages. It is looked up each time, because it may be learned or changed later.
+    fn name(&self) -> Arc<str> {
+        self.shared.label(self.to).to_string().into()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -227,7 +259,8 @@ impl Run {
         writer: &mut W,
     ) -> Result<Option<IncarnationWatch>, DialError> {
         let Connection { shared, to, .. } = &*self.connection;
-        let refused = |why: IncarnationRefusal| DialError::Refused(format!("it is not taken for node {to}: {why}"));
+        let refused =
+            |why: IncarnationRefusal| DialError::Refused(format!("the peer was not accepted as node {to}: {why}"));
         let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else {
             return if shared.handler.expects_incarnation(*to) {
                 Err(refused(IncarnationRefusal::Older))
@@ -247,8 +280,8 @@ impl Run {
         if let Some(why) = said.refusal {
             shared.handler.on_refused(*to, why);
             return Err(DialError::Refused(format!(
-                "it does not take this process for node {}: {why}",
-                shared.identity.node
+                "the peer did not accept this process as {}: {why}",
+                shared.label(shared.identity.node)
             )));
         }
         written.map(|()| link).map_err(|error| DialError::Handshake(error.into()))
@@ -278,14 +311,20 @@ impl Run {
     fn answer(&self, received: Received) -> Result<(), FrameError> {
         let id = received.prelude.id;
         let frame = received.prelude.frame;
-        let outcome = outcome_of(received, &self.connection.name)?;
+        let outcome = outcome_of(received, || self.connection.name())?;
         let mut state = self.connection.state();
         let caller = state.calls.answer(id)?;
         state.backoff.reset();
         let is_back = state.logged.take().is_some();
+        state.failing_since = None;
+        state.has_warned = false;
         drop(state);
         if is_back {
-            tracing::info!(node = %self.connection.to, lane = %self.connection.lane, "node answers again");
+            let node = self.connection.name();
+            match self.connection.lane {
+                Lane::Control => tracing::info!(%node, "connected to a node"),
+                Lane::Bulk => tracing::debug!(%node, "connected to a node on the bulk lane"),
+            }
             history::record(Observation::ConnectionRestored);
         }
         let Some(caller) = caller else { return Ok(()) };
@@ -354,7 +393,8 @@ impl Run {
 
     /// Fails all calls and decides when to connect again, unless a newer connection has replaced this one.
     fn end(&self, end: &End) {
-        let Connection { shared, to, lane, name, .. } = &*self.connection;
+        let Connection { shared, lane, .. } = &*self.connection;
+        let name = self.connection.name();
         let mut state = self.connection.state();
         let is_connected = match state.link {
             Link::Running { number, is_connected } if number == self.number => is_connected,
@@ -383,25 +423,47 @@ impl Run {
         state.link = Link::BackingOff { until, why };
         let is_news = state.logged.as_ref() != Some(&reason);
         state.logged = Some(reason.clone());
+        let failing_for = state.failing_since.get_or_insert_with(Instant::now).elapsed();
+        // Only the control lane is in constant use, so only its failures show how long a node has been unreachable.
+        let is_overdue = *lane == Lane::Control && failing_for >= WARN_AFTER && !state.has_warned;
+        state.has_warned |= is_overdue;
         drop(state);
         if matches!(end, End::Read(ReadError::Malformed(_)) | End::Dial(DialError::Handshake(ReadError::Malformed(_))))
         {
             shared.counters.frames_malformed.add(1);
         }
+        if is_overdue {
+            let seconds = failing_for.as_secs();
+            tracing::warn!(
+                node = %name, %reason,
+                "a node has been unreachable for {seconds} s; check that it is running"
+            );
+        }
         if is_news {
-            tracing::warn!(node = %to, %lane, %reason, "connection to a node failed");
+            log_failure(&name, *lane, end, &reason);
             history::record(Observation::ConnectionFailed);
         }
     }
 }
 
+fn log_failure(node: &str, lane: Lane, end: &End, reason: &str) {
+    match (end.occurs_during_restarts(), lane) {
+        (false, _) => tracing::warn!(%node, %lane, %reason, "the connection to a node failed"),
+        (true, Lane::Control) => tracing::info!(%node, %reason, "not connected to a node; retrying"),
+        (true, Lane::Bulk) => tracing::debug!(%node, %reason, "not connected to a node on the bulk lane"),
+    }
+}
+
 /// The outcome of a call, from the frame that answers it.
-pub(super) fn outcome_of(received: Received, peer: &Arc<str>) -> Result<Result<Response, CallError>, FrameError> {
+pub(super) fn outcome_of(
+    received: Received,
+    peer: impl FnOnce() -> Arc<str>,
+) -> Result<Result<Response, CallError>, FrameError> {
     Ok(match received.prelude.frame {
         FrameType::Response => Ok(Response { header: received.header.clone(), body: received.body() }),
         FrameType::Failure(FailureReason::Unanswered) => Err(CallError::Unanswered),
         FrameType::Failure(FailureReason::NotForUnknownPeers) => {
-            Err(CallError::Refused { peer: peer.clone(), reason: "only nodes of its cluster may ask this".into() })
+            Err(CallError::Refused { peer: peer(), reason: "only members of the cluster may send this request".into() })
         }
         other => return Err(FrameError::Unexpected(other)),
     })

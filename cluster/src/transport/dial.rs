@@ -34,9 +34,12 @@ pub(super) struct Dialled {
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
-    #[error("connecting failed")]
+    #[error("cannot connect")]
     Connect(#[source] io::Error),
-    #[error("it does not answer TLS: has it been given --cluster-ca and a certificate?")]
+    #[error(
+        "the peer closed the connection during the TLS handshake; check that it was started with --cluster-ca and a \
+         certificate"
+    )]
     NoTls,
     #[error(transparent)]
     Certificate(io::Error),
@@ -51,7 +54,7 @@ impl Dialler<'_> {
     pub(super) async fn dial(&self, address: &str, hello: &Hello) -> Result<Dialled, DialError> {
         match self.dial_once(address, hello, self.gate.tls()).await {
             Err(error @ (DialError::NoTls | DialError::Certificate(_))) if self.gate.allows_plain() => {
-                tracing::debug!(address, reason = %with_sources(&error), "going on in plain text");
+                tracing::debug!(address, reason = %with_sources(&error), "falling back to an unencrypted connection");
                 self.dial_once(address, hello, None).await
             }
             dialled => dialled,
@@ -83,9 +86,10 @@ impl Dialler<'_> {
         }
         match self.gate.check(Some(welcome.identity), &encryption) {
             Ok(()) => Ok(Dialled { reader, writer, welcome, encryption }),
-            Err(_) => {
-                Err(DialError::Refused(format!("it has not shown the certificate of node {}", welcome.identity.node)))
-            }
+            Err(_) => Err(DialError::Refused(format!(
+                "the peer did not present the certificate of node {}",
+                welcome.identity.node
+            ))),
         }
     }
 

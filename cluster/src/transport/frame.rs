@@ -95,28 +95,28 @@ pub(super) struct Frame {
 /// What is wrong with received bytes. The connection that they came on cannot be used any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("frame of version {0}, this node speaks version {VERSION}")]
+    #[error("unsupported frame version {0}; this node uses version {VERSION}")]
     Version(u8),
     #[error(
-        "HTTP is spoken there: this is the address for clients, the one for nodes is wanted (--cluster-addr, port 3601 by \
-         default)"
+        "the peer uses HTTP; use its address for other nodes (--cluster-addr, port 3601 by default), not its address \
+         for clients"
     )]
     Http,
-    #[error("checksum of a frame's prelude is wrong")]
+    #[error("checksum mismatch in a frame's prelude")]
     PreludeChecksum,
-    #[error("checksum of a frame's header and body is wrong")]
+    #[error("checksum mismatch in a frame's header or body")]
     PayloadChecksum,
-    #[error("frame of unknown type {0} and kind {1}")]
+    #[error("unknown frame type {0} with kind {1}")]
     Type(u8, u8),
-    #[error("reserved bytes of a frame are not zero")]
+    #[error("a frame's reserved bytes are not zero")]
     Reserved,
-    #[error("frame of {header_bytes} + {body_bytes} bytes exceeds the limits")]
+    #[error("a frame of {header_bytes} + {body_bytes} bytes exceeds the size limit")]
     TooLarge { header_bytes: usize, body_bytes: usize },
-    #[error("a {0:?} frame has no place here")]
+    #[error("unexpected frame type")]
     Unexpected(FrameType),
-    #[error("answer to request {0}, which was never sent")]
+    #[error("received a response to request {0}, which was never sent")]
     NeverAsked(u64),
-    #[error("hello or welcome does not follow its layout")]
+    #[error("malformed handshake message")]
     Handshake,
 }
 

@@ -11,6 +11,11 @@ pub trait Directory: Send + Sync + 'static {
     /// The `host:port` that a node listens on, or `None` if it is unknown. Called for every new connection.
     fn address(&self, node: NodeId) -> Option<String>;
 
+    /// The name of a node, for log messages and errors, or `None` if it is unknown.
+    fn name(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+
     /// Called when a node was not reached at an address.
     fn note_unreachable(&self, _node: NodeId, _address: &str) {}
 }

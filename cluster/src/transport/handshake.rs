@@ -72,14 +72,21 @@ pub(super) struct Welcome {
 }
 
 /// Whether the answering side accepts the connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub(super) enum Acceptance {
+    #[error("the peer is accepted")]
     Welcome,
+    #[error("the peer belongs to another cluster")]
     OtherCluster,
+    #[error("the peer expected a different node at this address")]
     OtherNode,
+    #[error("the peer has the same node number as this node")]
     SameNode,
+    #[error("this node has too many connections")]
     TooManyConnections,
+    #[error("the cluster requires TLS, but the peer does not use it")]
     NeedsTls,
+    #[error("the peer did not present the expected node certificate")]
     WrongCertificate,
 }
 
@@ -258,18 +265,19 @@ impl Welcome {
         match self.verdict {
             // With these two it has not said who it is.
             Acceptance::NeedsTls => {
-                Some("it talks by TLS only: this node needs --cluster-ca and a certificate".to_owned())
+                Some("the peer requires TLS; start this node with --cluster-ca and a certificate".to_owned())
             }
-            Acceptance::WrongCertificate => Some("it expects another certificate of this node".to_owned()),
-            _ if cluster != meant.cluster => {
-                Some(format!("it belongs to cluster {cluster}, this node to cluster {}", meant.cluster))
-            }
-            _ if node != to => Some(format!("it is node {node}, meant was node {to}")),
+            Acceptance::WrongCertificate => Some("the peer expects a different certificate from this node".to_owned()),
+            _ if cluster != meant.cluster => Some(format!(
+                "the peer belongs to cluster {cluster}, but this node belongs to cluster {}",
+                meant.cluster
+            )),
+            _ if node != to => Some(format!("expected node {to} at this address, but found node {node}")),
             Acceptance::Welcome => None,
-            Acceptance::OtherCluster => Some("it takes this node for one of another cluster".to_owned()),
-            Acceptance::OtherNode => Some(format!("it does not answer as node {to}")),
-            Acceptance::SameNode => Some(format!("it is node {node} itself, like this node")),
-            Acceptance::TooManyConnections => Some("it has too many connections".to_owned()),
+            Acceptance::OtherCluster => Some("the peer considers this node a member of another cluster".to_owned()),
+            Acceptance::OtherNode => Some(format!("the peer does not identify as node {to}")),
+            Acceptance::SameNode => Some(format!("the peer and this node both identify as node {node}")),
+            Acceptance::TooManyConnections => Some("the peer has too many connections".to_owned()),
         }
     }
 

@@ -39,10 +39,10 @@ pub const EARLIER_INCARNATIONS_MAX: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum IncarnationRefusal {
     /// An earlier incarnation is not over yet, as far as is known. That may end.
-    #[error("another process runs as the same node")]
+    #[error("another process is running as the same node")]
     AlsoRuns,
     /// A later incarnation, or a newer state of its directory, was seen.
-    #[error("the same node has run since, with newer data")]
+    #[error("the same node has already run with newer data")]
     Older,
 }
 
@@ -119,13 +119,13 @@ pub enum CallError {
         reason: Arc<str>,
     },
     /// No answer came in time: whether the request took effect is unknown.
-    #[error("no answer before the deadline")]
+    #[error("timed out waiting for a response")]
     Deadline,
     /// Too much is waiting for this peer already; nothing was sent. Try again later.
-    #[error("too many calls or bytes wait for this peer")]
+    #[error("too many requests or bytes are queued for the peer")]
     Overloaded,
     /// The request exceeds a frame's limits; nothing was sent.
-    #[error("request of {header_bytes} + {body_bytes} bytes exceeds the limits of a frame")]
+    #[error("a request of {header_bytes} + {body_bytes} bytes exceeds the frame size limit")]
     TooLarge {
         /// Bytes of its header.
         header_bytes: usize,
@@ -134,7 +134,7 @@ pub enum CallError {
     },
     /// The peer refuses this node: it is of another cluster, another node listens at its address, or only nodes may send this
     /// request. Nothing took effect. Trying again does not help until someone changes the configuration.
-    #[error("{peer} refused: {reason}")]
+    #[error("the connection to {peer} was rejected: {reason}")]
     Refused {
         /// The node or address that was called.
         peer: Arc<str>,
@@ -142,7 +142,7 @@ pub enum CallError {
         reason: Arc<str>,
     },
     /// The peer took the request and dropped it without an answer: whether it took effect is unknown.
-    #[error("the peer gave the request up without an answer")]
+    #[error("the peer dropped the request without responding")]
     Unanswered,
     /// This node's transport has stopped: whether the request took effect is unknown.
     #[error("the transport has stopped")]

@@ -48,6 +48,7 @@ pub use unknown_peer::{call_as_unknown_peer, try_certificates};
 
 use cluster_base::NodeId;
 use cluster_base::environment::{Environment, Listener, lock};
+use cluster_base::label::NodeLabel;
 use connection::Connection;
 use heard::HeardNodes;
 use reader::Buffers;
@@ -151,6 +152,11 @@ impl Transport {
     /// When a node last answered a call of this one; `None` if it never did.
     pub fn last_answered(&self, node: NodeId) -> Option<Instant> {
         self.shared.answered.last(node)
+    }
+
+    /// How to refer to a node in log messages and errors.
+    pub(crate) fn label(&self, node: NodeId) -> NodeLabel {
+        self.shared.label(node)
     }
 
     /// What was counted so far.

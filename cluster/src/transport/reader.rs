@@ -48,12 +48,29 @@ pub(super) enum ReadError {
     Malformed(#[from] FrameError),
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("connection was closed")]
+    #[error("the connection was closed")]
     Closed,
-    #[error("no frame came for {0:?}")]
+    #[error("no data was received for {0:?}")]
     Idle(Duration),
-    #[error("a frame made no progress for {0:?}")]
+    #[error("the transfer of a frame stalled for {0:?}")]
     Stalled(Duration),
+}
+
+impl ReadError {
+    /// Whether the peer has closed or reset the connection, as it does when it stops.
+    pub(super) fn is_disconnect(&self) -> bool {
+        match self {
+            ReadError::Closed => true,
+            ReadError::Io(error) => is_disconnect(error),
+            ReadError::Malformed(_) | ReadError::Idle(_) | ReadError::Stalled(_) => false,
+        }
+    }
+}
+
+/// Like [`ReadError::is_disconnect`], for an error of the stream.
+pub(super) fn is_disconnect(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
 }
 
 /// Reads frames from one stream.

@@ -156,7 +156,7 @@ impl Outbox {
         let Response { header, body } = response;
         let (header_bytes, body_bytes) = (header.len(), bytes_of(&body));
         if header_bytes > self.limits.header_bytes_max || body_bytes > self.limits.body_bytes_max {
-            tracing::error!(header_bytes, body_bytes, "an answer exceeds the limits of a frame");
+            tracing::error!(header_bytes, body_bytes, "a response exceeds the frame size limit");
             return self.fail(id, request_bytes, FailureReason::Unanswered);
         }
         let payload = Payload::new(header, body);

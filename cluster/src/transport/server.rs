@@ -7,13 +7,14 @@ use super::frame::{Frame, FrameError, FrameLimits, FrameType};
 use super::handshake::{Acceptance, Hello, IncarnationFrame, Welcome, expect_hello, expect_incarnation};
 use super::heard::Heard;
 use super::message::{Identity, IncarnationRefusal, IncarnationWatch, Lane, Peer, Request};
-use super::reader::{FrameReader, ReadError, Received};
+use super::reader::{FrameReader, ReadError, Received, is_disconnect};
 use super::reply::Outbox;
 use super::shared::{Shared, until_over, with_sources};
 use super::writer::write_frames;
 use crate::listener::{Connection, Dropped, Encryption, Port, Protocol};
 use crate::tls;
 use cluster_base::environment::{Listener, lock};
+use cluster_base::label::NodeLabel;
 use cluster_base::{ClusterId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -50,15 +51,15 @@ struct Logged {
 /// Why a connection has ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("reading failed")]
+    #[error("read failed")]
     Read(#[from] ReadError),
-    #[error("writing failed")]
+    #[error("write failed")]
     Write(#[source] io::Error),
-    #[error("a newer connection took its place")]
+    #[error("replaced by a newer connection")]
     Replaced,
-    #[error("another process took the node's place")]
+    #[error("the node has restarted, or another process has replaced it")]
     Over,
-    #[error("the gate does not let it pass any more: {0:?}")]
+    #[error("the connection is no longer allowed: {0}")]
     Barred(Acceptance),
 }
 
@@ -80,7 +81,10 @@ impl Protocol for Server {
         if matches!(why, Dropped::Handshake(error) if error.kind() == io::ErrorKind::InvalidData) {
             self.shared.handler.turned_away();
         }
-        self.noise(address, &why.to_string());
+        match why {
+            Dropped::Handshake(error) if is_disconnect(error) => log_early_disconnect(address),
+            _ => self.noise(address, &why.to_string()),
+        }
     }
 }
 
@@ -112,8 +116,9 @@ impl Server {
             Ok(hello) => hello,
             Err(ReadError::Malformed(FrameError::Version(tls::HANDSHAKE))) => {
                 self.shared.handler.turned_away();
-                return self.noise(address, "it speaks TLS, and this node has no --cluster-ca yet");
+                return self.noise(address, "the peer uses TLS, but this node was started without --cluster-ca");
             }
+            Err(error) if error.is_disconnect() => return log_early_disconnect(address),
             Err(error) => {
                 self.count(&error);
                 return self.noise(address, &with_sources(&error));
@@ -198,7 +203,10 @@ impl Server {
         let refuse = |why: IncarnationRefusal| {
             counters.connections_refused.add(1);
             self.log_once(format!("{identity:?} {why:?}"), || {
-                tracing::warn!(node = %identity.node, address, reason = %why, "connection refused");
+                tracing::warn!(
+                    node = %self.shared.label(identity.node), address, reason = %why,
+                    "rejected a connection"
+                );
             });
             None
         };
@@ -328,7 +336,22 @@ impl Server {
 
     fn log_refusal(&self, hello: &Hello, verdict: Acceptance, address: &str) {
         self.log_once(format!("{hello:?} {verdict:?}"), || {
-            tracing::warn!(?hello, ?verdict, own = ?self.shared.identity, address, "connection refused");
+            let Hello::Node { identity: Identity { cluster, node }, .. } = *hello else {
+                return tracing::warn!(address, reason = %verdict, "rejected a connection");
+            };
+            let own = self.shared.identity;
+            // The names in this node's metadata do not apply to another cluster.
+            let node =
+                if cluster == own.cluster { self.shared.label(node) } else { NodeLabel { id: node, name: None } };
+            if own.node == NodeId(0) && verdict == Acceptance::OtherCluster {
+                // Members connect to a new node as soon as they have added it, which can be before the node knows that.
+                tracing::info!(
+                    %node, %cluster, address,
+                    "rejected a connection, because this node has not joined a cluster yet"
+                );
+            } else {
+                tracing::warn!(%node, %cluster, address, reason = %verdict, "rejected a connection");
+            }
         });
     }
 
@@ -346,7 +369,10 @@ impl Server {
         self.count(error);
         match (error, peer) {
             (ReadError::Malformed(error), Peer::Node(node)) => {
-                tracing::warn!(%node, address, %error, "connection dropped: malformed frame");
+                tracing::warn!(
+                    node = %self.shared.label(node), address, %error,
+                    "closed a connection after a malformed frame"
+                );
             }
             (ReadError::Malformed(error), Peer::Stranger) => self.noise(address, &error.to_string()),
             _ => tracing::debug!(?peer, address, reason = %with_sources(end), "connection ended"),
@@ -365,7 +391,7 @@ impl Server {
         let mut logged = self.logged();
         if logged.noise.is_none_or(|last| now >= last + NOISE_PAUSE) {
             logged.noise = Some(now);
-            tracing::warn!(address, reason, "connection dropped before it said who it is");
+            tracing::warn!(address, reason, "closed a connection from an unidentified peer");
         }
     }
 
@@ -376,6 +402,11 @@ impl Server {
     fn logged(&self) -> MutexGuard<'_, Logged> {
         lock(&self.logged)
     }
+}
+
+/// Port probes and nodes that are stopping both disconnect before the handshake, so this is not a warning.
+fn log_early_disconnect(address: &str) {
+    tracing::debug!(address, "a peer disconnected before the handshake");
 }
 
 /// Who is at the other end of a connection, and its limits.

@@ -9,6 +9,7 @@ use super::reader::Buffers;
 use super::stats::Counters;
 use cluster_base::NodeId;
 use cluster_base::environment::Environment;
+use cluster_base::label::NodeLabel;
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,6 +39,10 @@ impl Shared {
     /// Becomes true when the transport stops.
     pub fn stopped(&self) -> watch::Receiver<bool> {
         self.stop.subscribe()
+    }
+
+    pub fn label(&self, id: NodeId) -> NodeLabel {
+        NodeLabel { id, name: self.directory.name(id) }
     }
 
     pub fn next_number(&self) -> u64 {

@@ -65,7 +65,7 @@ async fn ask(dialler: Dialler<'_>, address: &str, request: Request) -> Result<(I
     let written = write_frames(&mut writer, vec![frame], limits.stall_timeout, dialler.counters).await;
     written.map_err(|error| lost(&peer, &error))?;
     let received = reader.next(limits.of_nodes(), Duration::MAX).await.map_err(|error| lost(&peer, &error))?;
-    let response = outcome_of(received, &peer).map_err(|error| lost(&peer, &error))??;
+    let response = outcome_of(received, || peer.clone()).map_err(|error| lost(&peer, &error))??;
     Ok((welcome.identity, response))
 }
 

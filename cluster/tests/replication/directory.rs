@@ -57,7 +57,7 @@ fn a_damaged_identity_says_what_to_do() {
     let whole = std::fs::read(&path).unwrap();
     let mut flipped = whole.clone();
     flipped[21] ^= 1;
-    for (bytes, what) in [(&whole[..7], "too short"), (&flipped[..], "damaged"), (&[][..], "too short")] {
+    for (bytes, what) in [(&whole[..7], "too short"), (&flipped[..], "corrupt"), (&[][..], "too short")] {
         std::fs::write(&path, bytes).unwrap();
         let error = refusal(&place);
         assert!(matches!(error, Error::IdentityDamaged(_)), "{error}");
@@ -128,5 +128,5 @@ fn a_node_that_others_cannot_reach_does_not_enter_their_cluster() {
     let mut place = Place::new(&[]);
     place.join = vec!["10.0.0.1:3601".to_owned()];
     let error = refusal(&place);
-    assert!(matches!(error, Error::Config(_)) && error.to_string().contains("10.0.0.1:3601 reaches it at"), "{error}");
+    assert!(matches!(error, Error::Config(_)) && error.to_string().contains("10.0.0.1:3601 can reach"), "{error}");
 }

@@ -175,7 +175,7 @@ fn a_node_that_was_away_while_the_others_were_restored_stops_and_they_go_on() {
     // On a busy machine the others may take more than a second to answer.
     places[2].configure = |config| config.wait_for_all = Duration::from_secs(60);
     let refusal = refusal(&places[2]);
-    assert!(refusal.contains("has gone back behind"), "{refusal}");
+    assert!(refusal.contains("is running with older data"), "{refusal}");
     nodes[1].append(0, 1_000_001).unwrap();
     agree(&[&nodes[0], &nodes[1]]);
 }
@@ -187,7 +187,8 @@ fn a_clone_of_a_running_node_stops() {
     let clone = Place::new(&[&places[0]]);
     copy(places[2].path(), clone.path());
     let refusal = refusal(&clone);
-    assert!(refusal.contains("does not talk to this process"), "{refusal}");
+    assert!(refusal.contains(&format!("rejected this process as node at {} (3)", places[2].address)), "{refusal}");
+    assert!(refusal.contains("leave the running cluster as it is"), "{refusal}");
     nodes[2].append(0, 2).unwrap();
     agree(&nodes.iter().collect::<Vec<_>>());
 }

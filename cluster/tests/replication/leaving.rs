@@ -50,7 +50,7 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
 
     assert_eq!(nodes[1].block_on(nodes[1].cluster.remove_node(first, deadline())), Ok(true));
     let reason = nodes[0].block_on(nodes[0].tasks.failed());
-    assert!(reason.contains("must not come back") && nodes[0].cluster.has_left(), "{reason}");
+    assert!(reason.contains("cannot rejoin") && nodes[0].cluster.has_left(), "{reason}");
     assert!(!nodes[1].cluster.has_left());
     nodes.remove(0).kill();
     (120..180).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
@@ -64,7 +64,7 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
     match places[0].try_start() {
         Ok(back) => {
             let reason = back.block_on(back.tasks.failed());
-            assert!(reason.contains("must not come back") && back.cluster.has_left(), "{reason}");
+            assert!(reason.contains("cannot rejoin") && back.cluster.has_left(), "{reason}");
         }
         Err(refused) => assert!(matches!(refused, cluster::Error::Left { node, .. } if node == first), "{refused:?}"),
     }

@@ -313,7 +313,7 @@ fn nodes_that_have_all_lost_a_store_say_what_to_do() {
     let nodes: Vec<Node> = places.iter().map(Place::start).collect();
     for node in &nodes {
         eventually("the node says it", || match node.cluster.ready() {
-            Err(reason) if reason.contains("its store is lost, too") && reason.contains("restore the data") => Ok(()),
+            Err(reason) if reason.contains("its store is also lost") && reason.contains("restore the data") => Ok(()),
             other => Err(other),
         });
     }

@@ -50,13 +50,13 @@ pub struct Aggregation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// No aggregator of that partition runs here at the moment.
-    #[error("no aggregator of the partition runs on this node")]
+    #[error("the partition's aggregator is not running on this node")]
     NotAggregating,
     /// The aggregator did not fold far enough in time, ended meanwhile, or has too many reads waiting.
-    #[error("the aggregator did not answer in time")]
+    #[error("timed out waiting for the aggregator")]
     NoAnswer,
     /// The aggregator would need about this long to fold far enough, which is beyond the deadline.
-    #[error("the aggregator is {0:?} behind")]
+    #[error("the aggregator is {0:.1?} behind")]
     Behind(Duration),
 }
 

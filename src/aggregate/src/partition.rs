@@ -64,7 +64,7 @@ pub trait Partition: Send + Sync + 'static {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// It can never be applied: it does not match the log's entries, or is larger than an entry may be. Nothing was appended.
-    #[error("the checkpoint does not fit: {0}")]
+    #[error("the checkpoint is invalid: {0}")]
     Unfit(String),
     /// It was not appended, for example because the disk is full. The same bytes may be proposed again.
     #[error("the checkpoint was not appended: {0}")]

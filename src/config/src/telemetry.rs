@@ -6,13 +6,15 @@
 use std::io::IsTerminal;
 use tracing_subscriber::EnvFilter;
 
-/// The default filter: our own messages from `info` on, and warnings of libraries. Not those of openraft, which warns of
-/// each message that a peer does not answer; that is normal while nodes come and go.
-pub const FILTER_DEFAULT: &str = "warn,hourmark=info,cluster=info,openraft=error";
+/// The default filter: Hourmark's messages at `info` and above, and warnings from libraries other than openraft.
+///
+/// openraft logs warnings and errors for normal events, such as a request that arrives during shutdown. If a Raft group
+/// really fails, the node logs the cause as an error of its own and stops.
+pub const FILTER_DEFAULT: &str = "warn,hourmark=info,cluster=info,openraft=off";
 
 /// The filter for several nodes in one terminal: it also leaves out elections, broken connections and repeated joins, which
 /// are normal while nodes come and go.
-pub const FILTER_QUIET: &str = "warn,openraft=error,cluster::transport=error,cluster::membership::enter=error";
+pub const FILTER_QUIET: &str = "warn,openraft=off,cluster::transport=error,cluster::membership::enter=error";
 
 /// Log targets of released versions, and where their code is now. Filters that name these modules keep working.
 const MOVED_TARGETS: &[(&str, &str)] = &[
@@ -38,7 +40,7 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
 
 /// The filter is invalid.
 #[derive(Debug, thiserror::Error)]
-#[error("reading the log filter {filter:?}")]
+#[error("invalid log filter {filter:?}")]
 pub struct Error {
     filter: String,
     source: tracing_subscriber::filter::ParseError,

@@ -64,9 +64,9 @@ impl Files {
             let days = left.map(|left| left.as_secs() / 86_400);
             if left.is_none_or(|left| left < WARNED_BEFORE) && warned_at.replace(days) != Some(days) {
                 match days {
-                    Some(days) => tracing::warn!(file, days, "a certificate expires soon: replace its files"),
+                    Some(days) => tracing::warn!(file, days, "a certificate expires soon; renew it"),
                     None => {
-                        tracing::error!(file, "a certificate has expired, and nobody can connect: replace its files")
+                        tracing::error!(file, "a certificate has expired, so new connections fail; renew it")
                     }
                 }
             }
@@ -76,10 +76,13 @@ impl Files {
                 // Files are replaced one after the other, so an error may pass by itself.
                 match found.clone().and_then(|pem| tls.replace(&pem).map_err(|error| self.blame(&error))) {
                     Ok(()) => {
-                        tracing::info!(file, "new certificates are in use");
+                        tracing::info!(file, "loaded new certificates");
                         history::record(Observation::CertificatesReloaded);
                     }
-                    Err(reason) => tracing::warn!(%reason, "the certificates of before stay in use"),
+                    Err(reason) => tracing::warn!(
+                        %reason,
+                        "cannot load the new certificates; still using the previous ones"
+                    ),
                 }
                 seen = found;
             }
@@ -109,6 +112,6 @@ impl Files {
 
 /// A key that was given in place of its file's name is not repeated in messages.
 fn named(setting: &'static str, path: &str) -> Option<File> {
-    let path = if path.contains("-----BEGIN") { "(the text of a file, where its name belongs)" } else { path };
+    let path = if path.contains("-----BEGIN") { "(PEM text was given instead of a file name)" } else { path };
     (!path.is_empty()).then(|| (setting, path.to_owned()))
 }

@@ -4,6 +4,7 @@ use super::current_settings::{self, CurrentSettings};
 use super::outcomes::{self, OutcomeRequest};
 use async_trait::async_trait;
 use cluster::environment::Environment;
+use cluster::label::NodeLabel;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::join_all;
 use hourmark_model::domain::{
@@ -63,12 +64,13 @@ impl Commands {
         let (offset, is_repeat) = self.append(partition, command, identity).await?;
         let (question, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
         let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
-        let erased =
-            erased.ok_or_else(|| CommandError::Unavailable(format!("partition {partition} is not done yet")))?;
+        let erased = erased.ok_or_else(|| {
+            CommandError::Unavailable(format!("partition {partition} has not finished the operation yet"))
+        })?;
         let mut outcome = Outcome { erased, is_repeat, ..Outcome::default() };
         outcome.token.add(partition, offset);
         if erases && erased.hours > 0 {
-            tracing::info!(%partition, %offset, erased.apps, erased.hours, erased.events, is_repeat, "hours erased");
+            tracing::info!(%partition, %offset, erased.apps, erased.hours, erased.events, is_repeat, "erased rollups");
         }
         // Also if nothing was left to erase: a replica may still have what an earlier erasure took. Expiry comes every hour, and nobody
         // waits.
@@ -99,9 +101,11 @@ impl Commands {
             Some((offset, [DedupResult::Accepted])) => Ok((Offset(offset), false)),
             Some((_, [DedupResult::Duplicate { offset, .. }])) => Ok((Offset(*offset), true)),
             Some((_, [DedupResult::TableFull])) => {
-                Err(CommandError::Unavailable(format!("partition {partition} remembers as many senders as it can")))
+                Err(CommandError::Unavailable(format!("partition {partition} has reached its limit of producers")))
             }
-            _ => Err(CommandError::Unavailable(format!("partition {partition} cannot tell the command from a repeat"))),
+            _ => Err(CommandError::Unavailable(format!(
+                "partition {partition} cannot determine whether the request is a duplicate"
+            ))),
         }
     }
 
@@ -134,9 +138,9 @@ impl Commands {
         }
         let nodes = self.cluster.status().nodes.into_iter();
         let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < level));
-        let old: Vec<_> = old.map(|node| format!("{} ({})", node.id, node.name)).collect();
+        let old: Vec<_> = old.map(|node| NodeLabel { id: node.id, name: Some(node.name) }.to_string()).collect();
         Err(match old.is_empty() {
-            true => CommandError::Unavailable("the feature level is about to rise".to_owned()),
+            true => CommandError::Unavailable("the cluster's feature level is about to be raised".to_owned()),
             false => CommandError::OldNodes(old.join(", ")),
         })
     }

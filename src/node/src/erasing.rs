@@ -51,7 +51,7 @@ impl ErasureTasks {
             let command = Command::Erase(Selection::Expired(Expiry::clone(&expiry)));
             let given = led.into_keys().filter(is_due).map(|id| self.commands.give_to(id, command.clone(), None));
             for error in join_all(given).await.into_iter().filter_map(Result::err) {
-                tracing::debug!(%error, "hours have not expired now");
+                tracing::debug!(%error, "cannot apply the retention period at the moment");
             }
         }
     }
@@ -75,13 +75,13 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
             if is_copied? {
                 cluster.scrub_log().await;
                 store.end_scrub().await?;
-                tracing::info!("removed data is gone from the store and the log");
+                tracing::info!("erased data has been scrubbed from the store and the log");
                 history::record(Observation::FilesScrubbed);
             }
             std::io::Result::Ok(())
         };
         if let Err(error) = scrubbed.await.and(store.remove_asides().await) {
-            tracing::warn!(%error, "removed data is still in this node's files; it is tried again");
+            tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
         }
     }
 }

@@ -30,10 +30,16 @@ impl Exposure {
     /// What is wrong with the HTTP port, and with the port for nodes.
     fn warnings(&self) -> [Option<String>; 2] {
         let http = self.http.as_ref().filter(|_| !self.gate.is_closed()).map(|address| {
-            format!("anybody who reaches {address} can read, write and erase: `hourmark key create NAME --can admin` closes it")
+            format!(
+                "authentication is disabled, so anyone who can reach {address} can read, write and erase data; enable \
+                 it with `hourmark key create NAME --can admin`"
+            )
         });
         let nodes = self.nodes.as_ref().filter(|_| self.cluster.access().allows_plain()).map(|address| {
-            format!("anybody who reaches {address} can act as a node, until all have --cluster-ca: see `hourmark certs --help`")
+            format!(
+                "anyone who can reach {address} can act as a node until all nodes use --cluster-ca; see `hourmark \
+                 certs --help`"
+            )
         });
         [http, nodes]
     }

@@ -68,7 +68,7 @@ impl ProductHost {
         loop {
             match self.store(settings).await {
                 Err(error) if is_exhausted(&error) => {
-                    tracing::warn!(%error, "the store is not opened now; it is tried again");
+                    tracing::warn!(%error, "cannot open the store; retrying");
                     self.starting.waits_for(&format!("opening the stored rollups: {error}"));
                     sleep(ROOM_INTERVAL).await;
                 }

@@ -167,7 +167,7 @@ impl Node {
         let settings =
             ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
         let store = host.store_when_there_is_room(&settings).await;
-        let store = store.map_err(|error| Error::Failed(format!("opening the store: {error}")))?;
+        let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
@@ -226,12 +226,12 @@ impl Node {
     /// Stops taking requests, hands leaderships over, and writes the store to disk.
     async fn stop(self) {
         if !self.server.shutdown(HTTP_GRACE).await {
-            tracing::warn!("some requests are still in progress and are cut off");
+            tracing::warn!("aborting requests that did not finish before shutdown");
         }
         self.cluster.shutdown().await;
         self.aggregation.shutdown().await;
         if let Err(error) = self.store.close().await {
-            tracing::warn!(%error, "the store was not written out; the log holds what is missing");
+            tracing::warn!(%error, "cannot flush the store; the next start will recover the missing data from the log");
         }
     }
 }
@@ -245,7 +245,7 @@ async fn start_http(
 ) -> Result<(http::Server, KeyGate), Error> {
     let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
     let server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
-        Error::Failed(format!("listening for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
+        Error::Failed(format!("cannot listen for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
     })?;
     // A request that waits as long as `request_deadline` allows must not hit the HTTP server's own limit first.
     let limits = Limits::default();
@@ -287,7 +287,7 @@ async fn start_aggregation(
     let led = cluster.leaderships();
     Aggregation::start(environment.clone(), bounds, metrics.aggregate.clone(), find, led)
         .await
-        .map_err(|error| Error::Failed(format!("starting the aggregation: {error}")))
+        .map_err(|error| Error::Failed(format!("cannot start aggregation: {error}")))
 }
 
 fn start_erasing(
@@ -378,7 +378,7 @@ fn start_error(config: &Config, error: &cluster::Error) -> Error {
     }
     match error {
         cluster::Error::InUse => {
-            let why = "is in use by another process; stop that one, or choose another --data-dir";
+            let why = "is in use by another process; stop that process, or choose another --data-dir";
             Error::Failed(format!("the data directory {} {why}", config.data_dir))
         }
         cluster::Error::Listen { .. } => Error::Failed(format!("{text}; choose another --cluster-addr")),

@@ -32,8 +32,12 @@ impl ClusterSettings {
 
     /// Decodes the settings.
     pub fn decode(bytes: &[u8]) -> io::Result<ClusterSettings> {
-        let refused =
-            || io::Error::new(io::ErrorKind::InvalidData, "cluster settings of a version this build does not know");
+        let refused = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the cluster settings have a format that this version does not support; upgrade this node",
+            )
+        };
         let (version, rest) = bytes.split_first().ok_or_else(refused)?;
         let settings: ClusterSettings = postcard::from_bytes(rest).map_err(|_| refused())?;
         let is_known = *version == VERSION && SketchConfig::new(settings.relative_accuracy).is_some();

@@ -8,7 +8,7 @@ use std::io;
 pub enum Error {
     /// A stored row is not what was written. The node stops. After its next start the partition's rows are rebuilt from the log
     /// or from peers.
-    #[error("stored rows of partition {partition} are damaged: {what}")]
+    #[error("the stored data of partition {partition} is corrupt: {what}")]
     Damaged {
         /// Whose rows.
         partition: cluster_base::PartitionId,
@@ -17,7 +17,7 @@ pub enum Error {
     },
     /// A newer build wrote the partition's state. The node does not start, and leaves the rows as they are.
     #[error(
-        "the stored rollups of partition {partition} are of a newer build, which has to be started instead: {source}"
+        "the stored rollups of partition {partition} were written by a newer version ({source}); upgrade this node"
     )]
     Newer {
         /// Whose state.
@@ -26,10 +26,10 @@ pub enum Error {
         source: hourmark_model::format::Error,
     },
     /// The log has an entry that other builds may understand. The node stops, because it would differ from them if it went on.
-    #[error("this build cannot read the entry, and is too old for its cluster; start a newer one: {0}")]
+    #[error("this version is too old for the cluster and cannot read a log entry ({0}); upgrade this node")]
     UnknownEntry(hourmark_model::format::Error),
     /// An invariant does not hold. The node stops.
-    #[error("partition {partition} contradicts itself: {what}")]
+    #[error("the state of partition {partition} is inconsistent: {what}")]
     Broken {
         /// Which partition.
         partition: cluster_base::PartitionId,
@@ -37,16 +37,16 @@ pub enum Error {
         what: String,
     },
     /// A snapshot cannot be read, contradicts itself, or is not at the announced position.
-    #[error("the snapshot is not usable: {0}")]
+    #[error("the snapshot is invalid: {0}")]
     Snapshot(String),
     /// A snapshot was installed while the state was being read. Read again.
-    #[error("the state was replaced by a snapshot meanwhile")]
+    #[error("the state was replaced by a snapshot during the operation")]
     Replaced,
     /// The replica was removed or opened again during the read, so rows may have been missing.
-    #[error("the replica was closed meanwhile")]
+    #[error("the replica was closed during the operation")]
     Closed,
     /// Too many rollups changed while all were read. It may succeed later.
-    #[error("too many rollups are changing")]
+    #[error("too many rollups are being updated")]
     Busy,
     /// The row store failed.
     #[error(transparent)]

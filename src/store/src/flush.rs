@@ -394,7 +394,7 @@ impl Shared {
             partition = self.id.0,
             offset = position.map(|position| position.offset.0),
             rows = captured.taken.rows(),
-            "rollups written out"
+            "flushed rollups"
         );
         history::record(Observation::StoreFlushed {
             partition: self.id,

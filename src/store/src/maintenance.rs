@@ -38,7 +38,7 @@ impl PartitionState {
                 if !is_verified {
                     self.verify().await?;
                     is_verified = true;
-                    tracing::debug!(partition = self.shared.id.0, "the stored rollups are what was written");
+                    tracing::debug!(partition = self.shared.id.0, "verified the stored rollups");
                 }
                 self.join_blocks().await
             };
@@ -94,7 +94,7 @@ impl PartitionState {
             place = self.repack(move |packing| packing.join_some(place)).await?;
             let Some((app, _)) = &place else { return Ok(()) };
             if reported.elapsed() >= REPORT_INTERVAL {
-                tracing::info!(partition = self.shared.id.0, reached = ?app.as_str(), "packing stored rollups, app by app");
+                tracing::info!(partition = self.shared.id.0, reached = app.as_str(), "packing stored rollups");
                 reported = Instant::now();
             }
         }
@@ -126,7 +126,7 @@ impl Shared {
         let stop_unless_full = |error: &io::Error| {
             self.lock().has_failed_write = true;
             if !is_exhausted(error) {
-                self.environment.tasks.fail(format!("packing rollups failed: {error}"));
+                self.environment.tasks.fail(format!("cannot pack rollups: {error}"));
             }
         };
         self.settle().inspect_err(stop_unless_full)?;

@@ -139,7 +139,10 @@ impl Store {
         let outcome = state.keep_up(&self.shared.upkeep).await;
         let is_last = self.shared.upkeeps_left.fetch_sub(1, Ordering::Relaxed) == 1;
         if let Err(error) = outcome {
-            return tracing::info!(partition = state.id().0, %error, "the stored rollups were not verified and packed");
+            return tracing::info!(
+                partition = state.id().0, %error,
+                "did not finish verifying and packing the stored rollups"
+            );
         }
         if !is_last {
             return;
@@ -149,9 +152,9 @@ impl Store {
         let compact = move || shared.rows.compact(shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes));
         match tasks.blocking(compact).await {
             Err(error) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
-                tasks.fail(format!("compacting the rollups failed: {error}"));
+                tasks.fail(format!("cannot compact the rollups: {error}"));
             }
-            _ => tracing::info!("the stored rollups are verified and packed"),
+            _ => tracing::info!("verified and packed the stored rollups"),
         }
     }
 
@@ -190,7 +193,7 @@ impl Store {
         });
         removed.await.inspect_err(|error| match error {
             Error::Rows(error) if is_exhausted(error) => {}
-            error => self.shared.environment.tasks.fail(format!("removing rollups failed: {error}")),
+            error => self.shared.environment.tasks.fail(format!("cannot delete rollups: {error}")),
         })
     }
 
@@ -220,7 +223,7 @@ impl Store {
     pub async fn sweep(&self) {
         for state in self.partitions() {
             if let Err(error) = state.sweep().await {
-                tracing::info!(partition = state.id().0, %error, "erased rollups were not swept now");
+                tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups");
             }
         }
     }
@@ -259,7 +262,7 @@ impl Store {
         let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
         tasks.blocking(move || work(&shared)).await.inspect_err(|error| {
             if !is_exhausted(error) && !self.shared.is_closing.load(Ordering::Relaxed) {
-                tasks.fail(format!("scrubbing the rollups failed: {error}"));
+                tasks.fail(format!("cannot scrub the rollups: {error}"));
             }
         })
     }
@@ -315,12 +318,12 @@ impl Store {
                 Ok(_) => self.shared.is_disk_full.store(false, Ordering::Relaxed),
                 Err(Error::Rows(error)) if is_exhausted(&error) => {
                     self.shared.is_disk_full.store(true, Ordering::Relaxed);
-                    tracing::error!(%error, "rollups were not written out now; it is tried again");
+                    tracing::error!(%error, "cannot flush rollups; retrying");
                     history::record(Observation::StoreDiskFull);
                     tokio::time::sleep(LOOK_INTERVAL * 10).await;
                 }
                 Err(error) => {
-                    self.shared.environment.tasks.fail(format!("writing out rollups failed: {error}"));
+                    self.shared.environment.tasks.fail(format!("cannot flush rollups: {error}"));
                     return;
                 }
             }
@@ -345,7 +348,7 @@ fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics)
     let (damage, directory) = (Damage::of_store(environment), Path::new(DIRECTORY));
     if damage.is_known()? {
         tracing::error!(
-            "the row store was found damaged before; it is moved aside and rebuilt from the log and from peers"
+            "the row store was marked as corrupt; moving it aside and rebuilding it from the log and from other nodes"
         );
         metrics.rebuilds.inc();
         match engine {

@@ -109,10 +109,11 @@ impl WallClock {
                 tracing::warn!(
                     own_ms,
                     others_ms,
-                    "this node's clock is wrong, as most others see it; it goes by theirs"
+                    "this node's clock differs from that of most other nodes, so it uses their time; synchronize the \
+                     clock with NTP"
                 );
             }
-            (true, false) => tracing::info!("this node's clock is right again"),
+            (true, false) => tracing::info!("this node's clock agrees with the other nodes again"),
             _ => {}
         }
     }

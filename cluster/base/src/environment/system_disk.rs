@@ -137,7 +137,7 @@ fn overwrite_in_place(file: &std::fs::File) {
     use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
     let set = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
     if let Err(error) = set {
-        tracing::trace!(%error, "the file system does not say how it overwrites");
+        tracing::trace!(%error, "cannot tell whether the file system overwrites in place");
     }
 }
 
@@ -152,7 +152,7 @@ pub fn volatile_file_system(directory: &Path) -> Option<&'static str> {
     const OVERLAY: u64 = 0x794c_7630;
     match u64::try_from(rustix::fs::statfs(directory).ok()?.f_type).ok()? {
         TMPFS | RAMFS => Some("memory (tmpfs)"),
-        OVERLAY => Some("a container's own layer (overlay)"),
+        OVERLAY => Some("a container's writable layer (overlay)"),
         _ => None,
     }
 }
@@ -176,7 +176,7 @@ pub fn allow_many_open_files() -> usize {
     // macOS says that the maximum is infinite, and refuses more than this.
     let many = limit.current.map(|files| files.max(OPEN_FILES));
     if let Err(error) = raise(limit.maximum).or_else(|_| raise(many)) {
-        tracing::debug!(%error, "the limit of open files stays what it is");
+        tracing::debug!(%error, "cannot raise the limit of open files");
     }
     let current = getrlimit(Resource::Nofile).current;
     current.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX)

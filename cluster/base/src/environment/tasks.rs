@@ -220,7 +220,7 @@ impl Tasks {
             failure.get_or_insert_with(|| reason.clone());
             is_first
         });
-        tracing::error!(%reason, "node stops");
+        tracing::error!(%reason, "the node is stopping");
         history::record(Observation::NodeFailed { reason: &reason });
     }
 

@@ -12,7 +12,11 @@ async fn node_of_another_cluster_is_refused_with_the_reason() {
     let other = Identity { cluster: ClusterId(0xdd), node: NodeId(2) };
     let mut two = node_with(&network, other, Limits::default()).await;
     let error = one.send(2, request(1, "hello"), 1000).await.unwrap_err();
-    let expected = format!("node 2 refused: it belongs to cluster {}, this node to cluster {CLUSTER}", other.cluster);
+    let expected = format!(
+        "the connection to node 2 was rejected: the peer belongs to cluster {}, but this node belongs to cluster \
+         {CLUSTER}",
+        other.cluster
+    );
     assert_eq!(error.to_string(), expected);
     assert!(!error.may_have_arrived());
     assert_eq!(two.transport.stats().connections_refused, 1);
@@ -25,7 +29,10 @@ async fn another_node_at_the_address_is_refused() {
     let (one, mut two) = two().await;
     one.book.0.lock().unwrap().insert(NodeId(3), Some("2".to_owned()));
     let error = one.send(3, request(1, "hello"), 1000).await.unwrap_err();
-    assert_eq!(error.to_string(), "node 3 refused: it is node 2, meant was node 3");
+    assert_eq!(
+        error.to_string(),
+        "the connection to node 3 was rejected: expected node 3 at this address, but found node 2"
+    );
     assert_eq!(two.transport.stats().connections_refused, 1);
     assert!(two.arrived.try_recv().is_err());
 }
@@ -52,7 +59,7 @@ async fn a_snapshot_from_before_a_node_was_updated_is_refused_both_ways() {
     let network = Arc::new(MemoryNetwork::default());
     let (mut one, mut snapshot) = (node(&network, 1).await, node(&network, UPDATED).await);
     let error = one.send(UPDATED, request(1, "hello"), 1000).await.unwrap_err();
-    assert!(error.to_string().contains("is not taken for node"), "{error}");
+    assert!(error.to_string().contains("was not accepted as node"), "{error}");
     snapshot.send(1, request(1, "hello"), 1000).await.unwrap_err();
     assert!(one.transport.stats().connections_refused > 0);
     assert!(one.arrived.try_recv().is_err() && snapshot.arrived.try_recv().is_err());
@@ -62,7 +69,10 @@ async fn a_snapshot_from_before_a_node_was_updated_is_refused_both_ways() {
 async fn node_does_not_call_itself() {
     let (one, _two) = two().await;
     let error = one.send(1, request(1, "self"), 1000).await.unwrap_err();
-    assert_eq!(error.to_string(), "node 1 refused: it is node 1 itself, like this node");
+    assert_eq!(
+        error.to_string(),
+        "the connection to node 1 was rejected: the peer and this node both identify as node 1"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,7 +107,10 @@ async fn stranger_learns_the_cluster_and_is_answered_what_strangers_may_ask() {
     assert_eq!(outcome, Ok((identity(2), response("you are node 9"))));
 
     let refused = call_as_unknown_peer(&environment, &gate, "2", request(1, "vote"), after_ms(1000)).await.unwrap_err();
-    assert_eq!(refused.to_string(), "2 refused: only nodes of its cluster may ask this");
+    assert_eq!(
+        refused.to_string(),
+        "the connection to 2 was rejected: only members of the cluster may send this request"
+    );
     assert!(two.arrived.try_recv().is_err(), "the handler never sees it");
     let nobody =
         call_as_unknown_peer(&environment, &gate, "7", request(ALLOWED, "join"), after_ms(1000)).await.unwrap_err();
@@ -155,7 +168,7 @@ async fn connections_of_nodes_are_bounded() {
     let first = Hand::connect(&network, 1, 2).await;
     let three = node(&network, 3).await;
     let error = three.send(2, request(1, "hello"), 1000).await.unwrap_err();
-    assert_eq!(error.to_string(), "node 2 refused: it has too many connections");
+    assert_eq!(error.to_string(), "the connection to node 2 was rejected: the peer has too many connections");
     assert_eq!(two.transport.stats().connections_refused, 1);
     drop(first);
     two.echo();

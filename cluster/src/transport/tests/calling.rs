@@ -45,7 +45,10 @@ async fn missed_deadline_drops_a_silent_connection_and_fails_all_its_calls() {
     assert_eq!(soon.await, Err(CallError::Deadline));
     assert_eq!(start.elapsed().as_millis(), 1000);
     let lost = late.await.unwrap_err();
-    assert!(matches!(&lost, CallError::Lost { reason, .. } if &**reason == "no answer came in time"), "{lost}");
+    assert!(
+        matches!(&lost, CallError::Lost { reason, .. } if &**reason == "timed out waiting for a response"),
+        "{lost}"
+    );
     assert!(lost.may_have_arrived());
     assert_eq!(start.elapsed().as_millis(), 1000);
     silent.read().await.unwrap();
@@ -147,7 +150,7 @@ async fn address_is_asked_anew_for_every_connection() {
     two.echo();
     one.book.0.lock().unwrap().insert(NodeId(2), None);
     let error = one.send(2, request(1, "where"), 1000).await.unwrap_err();
-    assert_eq!(error.to_string(), "node 2 is unreachable: its address is not known");
+    assert_eq!(error.to_string(), "node 2 is unreachable: the node's address is unknown");
     one.book.0.lock().unwrap().clear();
     tokio::time::advance(Duration::from_millis(20)).await;
     assert!(one.send(2, request(1, "there"), 1000).await.is_ok());
@@ -163,7 +166,7 @@ async fn peer_that_closes_fails_what_was_sent_as_lost() {
     hand.read().await.unwrap();
     drop(hand);
     let error = pending.await.unwrap_err();
-    assert_eq!(error.to_string(), "connection to node 2 was lost: reading failed: connection was closed");
+    assert_eq!(error.to_string(), "connection to node 2 was lost: read failed: the connection was closed");
 }
 
 #[tokio::test(start_paused = true)]

@@ -64,9 +64,12 @@ async fn no_kind_of_request_passes_without_the_certificate_of_its_sender() {
     let mut guarded = site.certified(1, "n1").await;
     let (foreign, its_own) = Authority::create(Algorithm::Ed25519, always()).unwrap();
     let callers = [
-        (site.node(2, Gate::default()).await, "it talks by TLS only"),
-        (site.node(3, site.gate("n3", &foreign, &its_own.certificate)).await, "it refuses this node's certificate"),
-        (site.certified(4, "n5").await, "it expects another certificate"),
+        (site.node(2, Gate::default()).await, "the peer requires TLS"),
+        (
+            site.node(3, site.gate("n3", &foreign, &its_own.certificate)).await,
+            "the peer rejected this node's certificate",
+        ),
+        (site.certified(4, "n5").await, "the peer expects a different certificate"),
     ];
     for (caller, reason) in &callers {
         for kind in KINDS {
@@ -93,7 +96,7 @@ async fn a_caller_does_not_talk_to_the_holder_of_another_nodes_certificate() {
     let site = Site::new();
     let (caller, mut other) = (site.certified(1, "n1").await, site.certified(2, "n3").await);
     let refusal = caller.send(2, request(1, "entries"), 1000).await.unwrap_err().to_string();
-    assert!(refusal.contains("it has not shown the certificate of node 2"), "{refusal}");
+    assert!(refusal.contains("the peer did not present the certificate of node 2"), "{refusal}");
     assert!(other.arrived.try_recv().is_err());
 }
 

@@ -296,7 +296,9 @@ impl State {
             let entry = Entry::Checkpoint(checkpoint).encode();
             let (bytes, bytes_max) = (entry.len(), partition.entry_bytes_max());
             if bytes > bytes_max {
-                return Err(ProposeError::Unfit(format!("it has {bytes} bytes, and the log takes {bytes_max}")));
+                return Err(ProposeError::Unfit(format!(
+                    "its size of {bytes} bytes exceeds the log's limit of {bytes_max}"
+                )));
             }
             Ok(entry)
         };
@@ -317,7 +319,7 @@ impl State {
             let answer = match encoded {
                 Ok(Ok(entry)) => proposal.propose_until_answered(entry, &aggregator).await,
                 Ok(Err(unfit)) => Err(unfit),
-                Err(_) => Err(ProposeError::Unfit("making it panicked".to_owned())),
+                Err(_) => Err(ProposeError::Unfit("building the checkpoint panicked".to_owned())),
             };
             // An error means that the aggregator has ended, and needs no answer.
             let _ = aggregator.cast(AggregatorMessage::CheckpointDone(answer));
@@ -327,7 +329,7 @@ impl State {
 
     /// Forgets the table that was checkpointed if it is in the stored rollups now. Any other answer ends the aggregator.
     fn checkpoint_done(&mut self, answer: Result<CheckpointResult, ProposeError>) -> Result<(), ActorProcessingErr> {
-        let under_way = self.under_way.take().ok_or("an answer without a checkpoint under way")?;
+        let under_way = self.under_way.take().ok_or("received a result, but no checkpoint is in flight")?;
         self.before_idleness_ms = None;
         self.half_full_at = None;
         self.arguments.progress.set_waits_for_log(false);
@@ -441,7 +443,7 @@ impl Proposal {
             match self.partition.propose(self.term, entry.clone(), Instant::now() + self.timeout).await {
                 Err(ProposeError::NotAppended(reason)) if !is_gone(aggregator) => {
                     self.metrics.checkpoints_failed.inc();
-                    tracing::debug!(reason, "the log does not take a checkpoint for now");
+                    tracing::debug!(reason, "the log cannot accept a checkpoint at the moment");
                 }
                 answer => break answer,
             }

@@ -73,8 +73,12 @@ impl Actor for NodeSupervisor {
     ) -> Result<(), ActorProcessingErr> {
         if let SupervisionEvent::ActorFailed(cell, reason) = event {
             let failed = state.supervisors.iter().find(|(_, supervisor)| supervisor.get_id() == cell.get_id());
-            let partition = failed.map(|(partition, _)| partition.0);
-            state.arguments.environment.tasks.fail(format!("supervisor of partition {partition:?} failed: {reason}"));
+            let partition = failed.map_or_else(|| "(unknown)".to_owned(), |(partition, _)| partition.to_string());
+            state
+                .arguments
+                .environment
+                .tasks
+                .fail(format!("the aggregation supervisor of partition {partition} failed: {reason}"));
         }
         Ok(())
     }

@@ -181,7 +181,11 @@ impl State {
         }
         let pause = RESTART_PAUSE_MIN * 2u32.pow(self.deaths_in_a_row.min(6));
         self.deaths_in_a_row += 1;
-        tracing::warn!(partition = %self.arguments.id, ?entry, reason, ?pause, "aggregator ended, starting a fresh one");
+        let (offset, pause_ms) = (entry.map(|offset| offset.0), pause.as_millis());
+        tracing::warn!(
+            partition = %self.arguments.id, offset, reason, pause_ms,
+            "the aggregator stopped unexpectedly; restarting it"
+        );
         history::record(Observation::ConsumerStopped { partition: self.arguments.id, panicked_at: entry, reason });
         myself.send_after(pause, move || PartitionMessage::Restart(term));
     }
@@ -199,7 +203,11 @@ impl State {
             running.seen = folded;
             running.seen_at = Instant::now();
         } else if running.seen_at.elapsed() >= self.arguments.settings.stall_after {
-            tracing::error!(partition = %self.arguments.id, ?folded, ?applied, "aggregator stalls, replacing it");
+            let [aggregated, applied] = [folded, applied].map(|offset| offset.map(|offset| offset.0));
+            tracing::error!(
+                partition = %self.arguments.id, aggregated, applied,
+                "the aggregator is not making progress; restarting it"
+            );
             history::record(Observation::ConsumerStalled);
             running.seen_at = Instant::now();
             running.aggregator.kill();

@@ -19,7 +19,7 @@ const CHECKPOINT_HEAD_BYTES: usize = 256;
 /// Another aggregator's checkpoint already covers an entry that was to be folded: this aggregator has to start again from
 /// `consumed`.
 #[derive(Debug, thiserror::Error)]
-#[error("a checkpoint of another aggregator was applied")]
+#[error("a checkpoint from another aggregator was applied")]
 pub struct Overtaken;
 
 /// The table that is being filled, and how far the log has been folded.
@@ -120,7 +120,7 @@ impl Filling {
             }
         };
         if arguments.poisoned.contains(&offset) {
-            self.quarantine(offset, events.events(), "folding it ended the aggregator again and again", payload);
+            self.quarantine(offset, events.events(), "the aggregator crashed repeatedly on this entry", payload);
             return Ok(());
         }
         if let Err(error) = self.fold_events(offset, &payload, &events, earlier, arguments)? {
@@ -153,7 +153,7 @@ impl Filling {
     }
 
     fn quarantine(&mut self, offset: Offset, events: u64, reason: &str, payload: Bytes) {
-        tracing::error!(%offset, events, reason, "entry quarantined");
+        tracing::error!(%offset, events, reason, "quarantined a log entry; queries do not include its events");
         history::record(Observation::EntryQuarantined { offset });
         self.table.quarantine(Quarantined { offset: offset.0, events, reason: reason.to_owned(), payload });
     }

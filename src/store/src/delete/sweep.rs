@@ -30,7 +30,11 @@ impl PartitionState {
                 left = self.repack(step).await?;
             }
             self.shared.lock().tombstones.0.retain(|other| !Arc::ptr_eq(other, &tombstone));
-            tracing::info!(partition = self.shared.id.0, offset = tombstone.offset, "erased rollups are swept");
+            tracing::info!(
+                partition = self.shared.id.0,
+                offset = tombstone.offset,
+                "deleted erased rollups from the store"
+            );
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ impl<S> GuardedRows<S> {
     fn guard<T>(&self, outcome: io::Result<T>) -> io::Result<T> {
         outcome.inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
-                self.damage.stop(&format!("the row store is damaged: {error}"));
+                self.damage.stop(&format!("the row store is corrupt: {error}"));
             }
         })
     }

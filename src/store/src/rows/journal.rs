@@ -71,7 +71,10 @@ impl JournalRows {
         };
         let was_moved_aside = !is_ours(&*file)?;
         if was_moved_aside {
-            tracing::error!(file = %path.display(), "the row journal is not readable and was moved aside; its rows are rebuilt");
+            tracing::error!(
+                file = %path.display(),
+                "the row journal is unreadable and was moved aside; its rows will be rebuilt"
+            );
             history::record(Observation::StoreMovedAside);
             drop(file);
             move_aside(&*disk, directory, now_ms, "unopenable")?;
@@ -171,7 +174,7 @@ impl Journal {
             tracing::warn!(
                 bytes = length - journal.end,
                 position = journal.end,
-                "cut the unreadable end of the row journal"
+                "truncated the unreadable end of the row journal"
             );
             journal.file.set_len(journal.end)?;
         }

@@ -125,7 +125,7 @@ pub fn flush_since(rows: &dyn RowStore, losses: u64) -> io::Result<()> {
     if rows.losses() == losses {
         return Ok(());
     }
-    let reason = "another writer found the disk full, and what was not yet flushed is lost";
+    let reason = "the disk filled up during another write, and unflushed changes were lost";
     Err(io::Error::new(io::ErrorKind::StorageFull, reason))
 }
 
@@ -257,7 +257,7 @@ impl Syncs {
     pub fn check(&self) -> io::Result<()> {
         match self.has_failed.load(Relaxed) {
             false => Ok(()),
-            true => Err(io::Error::other("a sync of the row store failed before, what it holds may not be durable")),
+            true => Err(io::Error::other("an earlier sync of the row store failed, so its data may not be durable")),
         }
     }
 

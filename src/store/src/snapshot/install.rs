@@ -80,7 +80,7 @@ impl Checker {
         let mut reader = codec::open("snapshot chunk", VERSION, chunk).map_err(text)?;
         let mut rows = Vec::new();
         match (reader.byte().map_err(text)?, &self.header) {
-            _ if self.is_over => return Err("there is a chunk behind the end".to_owned()),
+            _ if self.is_over => return Err("a chunk follows the end marker".to_owned()),
             (TYPE_HEADER, None) => {
                 self.header = Some(StateSummary::decode_any(reader.bytes().map_err(text)?).map_err(text)?);
             }
@@ -95,10 +95,10 @@ impl Checker {
                 self.is_over = true;
                 let said = reader.varint().map_err(text)?;
                 if said != self.rows {
-                    return Err(format!("it has {} rows of {said}", self.rows));
+                    return Err(format!("it has {} rows instead of {said}", self.rows));
                 }
             }
-            (other, _) => return Err(format!("a chunk of type {other} is out of place")),
+            (other, _) => return Err(format!("unexpected chunk of type {other}")),
         }
         reader.end().map_err(text)?;
         Ok(rows)
@@ -120,7 +120,7 @@ impl Checker {
                 self.follows(suffix)?;
                 let consumed = self.header.as_ref().and_then(|(summary, _)| summary.offset());
                 if Some(offset) > consumed.map(|consumed| consumed.0) {
-                    return Err(format!("entry {offset} is quarantined behind its end"));
+                    return Err(format!("quarantined entry {offset} is beyond the end of the snapshot"));
                 }
                 self.rows_digest ^= row_hash(suffix, value);
                 Ok(())
@@ -148,7 +148,7 @@ impl Checker {
     /// Checks counts and digests after the last chunk. Returns the state without its rollups.
     pub fn finish(mut self) -> Result<(StateSummary, Identities), Error> {
         let summary = self.header.take().filter(|_| self.is_over);
-        let (mut summary, has_digest) = summary.ok_or_else(|| Error::Snapshot("it ends too early".to_owned()))?;
+        let (mut summary, has_digest) = summary.ok_or_else(|| Error::Snapshot("it is truncated".to_owned()))?;
         if !has_digest {
             summary.rows_digest = self.rows_digest;
         }
@@ -159,13 +159,12 @@ impl Checker {
             ..summary.clone()
         };
         if found != summary {
-            let (found, said) = (found.digest(), summary.digest());
-            return Err(Error::Snapshot(format!("its rows give {found:?} where it says {said:?}")));
+            return Err(Error::Snapshot("its rows do not match its digest".to_owned()));
         }
         let (counted, erased) = (summary.tally.counted, summary.erasures.events);
         if self.events + u128::from(erased) != u128::from(counted) {
             return Err(Error::Snapshot(format!(
-                "of {counted} events it has {}, and {erased} are erased",
+                "it contains {} events and {erased} erased events, but should account for {counted}",
                 self.events
             )));
         }
@@ -202,7 +201,7 @@ impl PartitionState {
         }
         let (summary, identities) = checker.finish()?;
         if summary.consumed != durable.position {
-            let what = format!("it is at {:?}, announced at {:?}", summary.consumed, durable.position);
+            let what = "its log position differs from the announced position".to_owned();
             return Err(Error::Snapshot(what));
         }
         // From here on the new generation counts, first on disk, then in memory.
@@ -274,7 +273,9 @@ impl Shared {
         made.map_err(|error| {
             // Which generation counts is unknown until the next start. Another attempt might remove the rows of the one that
             // does.
-            self.environment.tasks.fail(format!("partition {}: a snapshot may be installed or not: {error}", self.id));
+            self.environment
+                .tasks
+                .fail(format!("partition {}: cannot tell whether a snapshot was installed: {error}", self.id));
             Error::Rows(io::Error::other(error))
         })
     }
@@ -302,7 +303,7 @@ impl Shared {
         drop(inner);
         drop(recent);
         let offset = durable.map(|position| position.offset.0);
-        tracing::info!(partition = self.id.0, offset, "snapshot installed");
+        tracing::info!(partition = self.id.0, offset, "installed a snapshot");
         history::record(Observation::SnapshotInstalled {
             group: self.id.into(),
             durable: durable.map(|position| position.offset),
@@ -323,7 +324,7 @@ impl Shared {
                 Ok(_) => {}
                 Err(error) => {
                     // They only take space. The next start tries again.
-                    tracing::warn!(partition = %self.id, %error, "old rollups were not removed");
+                    tracing::warn!(partition = %self.id, %error, "cannot delete old rollups");
                     return;
                 }
             }

@@ -95,7 +95,7 @@ impl PartitionState {
         match inner.condition {
             Condition::Sound if !inner.is_changing => {}
             Condition::Sound | Condition::Broken => {
-                return Err(self.shared.broken("applying an entry to it failed".to_owned()));
+                return Err(self.shared.broken("an earlier entry could not be applied".to_owned()));
             }
             Condition::Closed => return Err(Error::Closed),
         }
@@ -273,7 +273,7 @@ struct Chunks(Option<Capture>);
 #[async_trait]
 impl SnapshotChunks for Chunks {
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
-        let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has failed before"))?;
+        let mut capture = self.0.take().ok_or_else(|| io::Error::other("the snapshot has already failed"))?;
         let tasks = capture.shared.environment.tasks.clone();
         let (capture, chunk) = tasks
             .blocking(move || {

@@ -75,7 +75,10 @@ impl StateMachine for PartitionState {
         let latest = self.shared.environment.clock.now_ms().saturating_add(CLOCK_AHEAD_MAX_MS);
         let stamp = Entry::stamp_of(payload).filter(|stamp| *stamp > latest);
         if let Some(stamp_ms) = stamp {
-            tracing::warn!(partition = %self.shared.id, stamp_ms, "refused an entry of a node whose clock is far ahead");
+            tracing::warn!(
+                partition = %self.shared.id, stamp_ms,
+                "rejected a write from a node whose clock is far ahead; synchronize the clocks with NTP"
+            );
         }
         stamp.is_none()
     }
@@ -131,7 +134,7 @@ impl Shared {
 
     /// The answer to an entry that cannot be read.
     fn unreadable(&self, position: LogPosition, error: &format::Error) -> Bytes {
-        tracing::error!(partition = %self.id, %position, %error, "an entry of the log cannot be read");
+        tracing::error!(partition = %self.id, %position, %error, "cannot decode a log entry");
         Bytes::new()
     }
 
@@ -141,7 +144,7 @@ impl Shared {
         if position.offset == expected {
             return Ok(());
         }
-        Err(self.broken(format!("entry {position} was applied where {expected} comes next")))
+        Err(self.broken(format!("entry {position} was applied, but offset {expected} was expected")))
     }
 
     /// Decides which parts of an entry count, and adds it to the tail.
@@ -434,7 +437,7 @@ impl Inner {
                 EntryKind::Enveloped(events) => {
                     let decision = self.identities_at_consumed.decide(entry.position.offset.0, &events.envelope);
                     if decision.acceptance() != events.acceptance {
-                        return Err(format!("entry {} would be decided otherwise now", entry.position));
+                        return Err(format!("the deduplication result of entry {} has changed", entry.position));
                     }
                     self.summary.events += events.events;
                 }
@@ -443,7 +446,10 @@ impl Inner {
             }
         }
         if self.summary.offset() != Some(Offset(checkpoint.through)) {
-            return Err(format!("`consumed` came to {:?} instead of {}", self.summary.offset(), checkpoint.through));
+            return Err(format!(
+                "the checkpoint ends at offset {}, which is not among the pending entries",
+                checkpoint.through
+            ));
         }
         let summary = &mut self.summary;
         summary.watermark_ms = summary.watermark_ms.max(checkpoint.watermark_ms);
@@ -453,7 +459,11 @@ impl Inner {
         summary.clock_ms = self.identities_at_consumed.clock_ms;
         summary.identities_digest = self.identities_at_consumed.digest();
         if summary.events != summary.tally.total() {
-            return Err(format!("{} events in the log, {:?} accounted for", summary.events, summary.tally));
+            return Err(format!(
+                "the log has {} events, but {} are accounted for",
+                summary.events,
+                summary.tally.total()
+            ));
         }
         self.behind_since.get_or_insert_with(Instant::now);
         Ok(())

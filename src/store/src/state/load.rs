@@ -78,7 +78,11 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     }
     identities.clock_ms = summary.clock_ms;
     if identities.digest() != summary.identities_digest {
-        return Err(damaged(id, &[RowKind::ProducerHead as u8], "the identities do not fit the state"));
+        return Err(damaged(
+            id,
+            &[RowKind::ProducerHead as u8],
+            "the deduplication records do not match the partition's state",
+        ));
     }
     // Loading marked all of it as changed, but it is what the rows say.
     identities.producers.take_dirty();
@@ -115,14 +119,14 @@ pub fn window_row(identities: &mut Identities, suffix: &[u8], value: &[u8]) -> R
         Some(RowKind::ProducerChunk) => chunk(&mut identities.producers, suffix, value),
         Some(RowKind::EdgeHead) => head(&mut identities.edges, &suffix[1..], value),
         Some(RowKind::EdgeChunk) => chunk(&mut identities.edges, suffix, value),
-        _ => Err("it is no row of a window".to_owned()),
+        _ => Err("it is not a deduplication row".to_owned()),
     }
 }
 
 fn head<T: Slot>(windows: &mut SequenceWindows<T>, owner: &[u8], value: &[u8]) -> Result<(), String> {
     let (floor, seen_hour) = SequenceWindow::<T>::decode_head(value).map_err(|error| error.to_string())?;
     if windows.window(owner).is_some() {
-        return Err("it is there twice".to_owned());
+        return Err("it is a duplicate".to_owned());
     }
     windows.load_head(owner, floor, seen_hour);
     Ok(())
@@ -131,7 +135,11 @@ fn head<T: Slot>(windows: &mut SequenceWindows<T>, owner: &[u8], value: &[u8]) -
 fn chunk<T: Slot>(windows: &mut SequenceWindows<T>, suffix: &[u8], value: &[u8]) -> Result<(), String> {
     let (owner, number) = keys::split_chunk(suffix).ok_or("its key is malformed")?;
     let slots = Chunk::<T>::decode(value).map_err(|error| error.to_string())?;
-    if windows.load_chunk(owner, number, slots) { Ok(()) } else { Err("it does not fit its window".to_owned()) }
+    if windows.load_chunk(owner, number, slots) {
+        Ok(())
+    } else {
+        Err("it does not match its deduplication window".to_owned())
+    }
 }
 
 /// Calls `work` for all rows with `from <= key < to`, in order.

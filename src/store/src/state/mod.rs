@@ -207,7 +207,7 @@ impl PartitionState {
         let loaded = if let Some(damaged_generation) = damaged_generation {
             tracing::error!(
                 partition = id.0,
-                "stored rollups were found damaged before; they are rebuilt from the log and from peers"
+                "the stored rollups were marked as corrupt; rebuilding them from the log and from other nodes"
             );
             load::empty(id, &*rows, damaged_generation, limits)
         } else {
@@ -309,7 +309,10 @@ impl PartitionState {
         let is_next = checkpoint.base == consumed && consumed.is_none_or(|consumed| checkpoint.through > consumed);
         let is_applied = inner.applied().is_some_and(|applied| checkpoint.through <= applied.0);
         if !is_next || !is_applied {
-            let what = format!("no checkpoint from {:?} to {} fits", checkpoint.base, checkpoint.through);
+            let what = format!(
+                "the checkpoint through offset {} does not continue from the current state",
+                checkpoint.through
+            );
             return Err(self.shared.broken(what));
         }
         inner.check_tally(checkpoint, &counts).map_err(|what| self.shared.broken(what))
@@ -447,13 +450,22 @@ impl Inner {
     pub fn check_tally(&self, checkpoint: &Checkpoint, deltas: &DeltaCounts) -> Result<(), String> {
         let tally = self.tail.tally(checkpoint)?;
         if tally != checkpoint.tally {
-            return Err(format!("a checkpoint says {:?} where the log holds {tally:?}", checkpoint.tally));
+            let [reported, logged] = [checkpoint.tally, tally].map(|tally| {
+                format!(
+                    "{} counted, {} duplicate and {} quarantined",
+                    tally.counted, tally.duplicate, tally.quarantined
+                )
+            });
+            return Err(format!("a checkpoint reports {reported} events, but the log has {logged}"));
         }
         if let Some((app, hour)) = &deltas.empty {
-            return Err(format!("a checkpoint has an empty delta of {app} in {hour}"));
+            return Err(format!("a checkpoint has an empty update for app {app} in hour {hour}"));
         }
         if deltas.events != tally.counted {
-            return Err(format!("a checkpoint's deltas count {} events of {}", deltas.events, tally.counted));
+            return Err(format!(
+                "a checkpoint's updates contain {} events instead of {}",
+                deltas.events, tally.counted
+            ));
         }
         Ok(())
     }

@@ -141,7 +141,7 @@ impl Tail {
         let mut seen = 0;
         for entry in self.entries.iter().take_while(|entry| entry.position.offset.0 <= checkpoint.through) {
             if entry.command().is_some() && self.next_command().is_none_or(|(next, _)| next != entry.position.offset) {
-                return Err(format!("command {} is not the first thing in its stretch", entry.position));
+                return Err(format!("command {} is not the first entry in the checkpoint's range", entry.position));
             }
             if let Some(events) = quarantined.get(&entry.position.offset.0) {
                 seen += 1;
@@ -155,7 +155,7 @@ impl Tail {
             }
         }
         if seen != checkpoint.quarantined.len() {
-            return Err("an entry outside of the stretch is quarantined".to_owned());
+            return Err("a quarantined entry is outside the checkpoint's range".to_owned());
         }
         Ok(tally)
     }

@@ -243,7 +243,7 @@ async fn a_snapshot_with_a_row_thrice_or_one_behind_its_end_is_refused_though_it
     for (summary, rows, reason) in [
         (&with_thrice, &thrice, "out of order"),
         (&header, &swapped, "out of order"),
-        (&with_behind, &and_behind, "quarantined behind its end"),
+        (&with_behind, &and_behind, "is beyond the end of the snapshot"),
     ] {
         let refused = replica.state.install(header.durable(), Box::new(forged(summary, rows))).await.unwrap_err();
         assert!(refused.to_string().contains(reason), "{refused}");
@@ -423,7 +423,7 @@ async fn a_damaged_row_stops_the_node_and_leaves_a_marker() {
     assert!(matches!(read, Err(crate::Error::Damaged { .. })), "{read:?}");
     assert!(replica.state.verify().await.is_err());
     let failed = replica.state.shared.environment.tasks.failed().await;
-    assert!(failed.contains("damaged"), "{failed}");
+    assert!(failed.contains("corrupt"), "{failed}");
     let names = cluster_base::environment::Disk::list(&replica.disk, std::path::Path::new("")).unwrap();
     assert_eq!(names, ["rollups.damaged-3-1"]);
 }

@@ -137,7 +137,7 @@ async fn a_failed_sync_of_a_removal_stops_the_node_and_nothing_is_durable_after_
     count_one(&mut Log::default(), &goes);
     disk.fail_sync();
     assert!(store.remove_partition(PartitionId(2)).await.is_err());
-    assert!(environment.tasks.failed().await.contains("removing rollups failed"));
+    assert!(environment.tasks.failed().await.contains("cannot delete rollups"));
     assert!(store.flush().await.is_err(), "what the removal could not sync may have been other partitions' rows");
     assert_eq!(stays.state.durable().position, None);
 }
@@ -382,7 +382,7 @@ async fn a_page_that_the_engine_finds_damaged_stops_the_node_and_leaves_a_marker
         assert!(rows.apply(RowBatch::default()).is_err() && rows.flush().is_ok());
         assert!(disk.list(Path::new("")).unwrap().is_empty(), "a full disk is no damage");
         assert!(read(&rows));
-        assert!(environment.tasks.failed().await.contains("damaged"));
+        assert!(environment.tasks.failed().await.contains("corrupt"));
         assert_eq!(disk.list(Path::new("")).unwrap(), ["rollups.damaged"]);
     }
 }

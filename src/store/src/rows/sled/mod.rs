@@ -104,9 +104,11 @@ impl SledRows {
                 let aside = move_aside(directory, now_ms, "unopenable")?;
                 redo.remove(&syncs)?;
                 was_moved_aside = true;
+                let aside = aside.map(|path| path.display().to_string());
                 tracing::error!(
-                    directory = %directory.display(), aside = ?aside, reason,
-                    "the row store did not open and was moved aside; its rows are rebuilt from the log and from peers"
+                    directory = %directory.display(), aside, reason,
+                    "the row store cannot be opened and was moved aside; its rows will be rebuilt from the log and \
+                     from other nodes"
                 );
                 (opening::open(directory, cache_bytes, &reserved, reread_whole)?, None)
             }
@@ -125,7 +127,7 @@ impl SledRows {
         };
         rows.reserved.grow_fully(directory);
         if let Some(changes) = interrupted {
-            tracing::info!("rows that an earlier process was writing are written again");
+            tracing::info!("replaying a write that was interrupted when the node last stopped");
             rows.reserved.grow(directory)?;
             rows.apply_steps(changes, &mut rows.lock_redo_state())?;
         }
@@ -177,7 +179,9 @@ impl SledRows {
 
     fn closed(&self) -> io::Error {
         match self.has_failed.load(Relaxed) {
-            true => io::Error::new(io::ErrorKind::StorageFull, "the row store has found no room to be opened again"),
+            true => {
+                io::Error::new(io::ErrorKind::StorageFull, "there is not enough free space to reopen the row store")
+            }
             false => io::Error::other("the row store is closed"),
         }
     }
@@ -217,7 +221,7 @@ impl SledRows {
     /// Applies the batch in the redo file, which must be there.
     fn apply_redo(&self, state: &mut RedoState) -> io::Result<()> {
         *state = RedoState::Partial;
-        let gone = || io::Error::other("what was being written is gone");
+        let gone = || io::Error::other("the record of the interrupted write is missing");
         self.apply_steps(self.redo.changes()?.ok_or_else(gone)?, state)
     }
 
@@ -312,14 +316,14 @@ impl SledRows {
         if row_bytes >= row_bytes_max {
             return Ok(false);
         }
-        tracing::info!(row_bytes, "copying the row store, to give back the space that it does not need");
+        tracing::info!(row_bytes, "compacting the row store to free disk space");
         self.write(|state| {
             self.finish(state)?;
             self.flush_with(state)?;
             match self.copy() {
                 Ok(()) => self.syncs.note(self.change_to_copy()).map(|()| true),
                 Err(error) => {
-                    tracing::warn!(%error, "the row store was not copied");
+                    tracing::warn!(%error, "cannot compact the row store");
                     copy::recover(&self.directory).map(|()| false)
                 }
             }
@@ -355,7 +359,7 @@ impl SledRows {
         drop(db);
         self.reserved.release()?;
         self.reserved.grow_fully(&self.directory);
-        tracing::info!("the row store was replaced by its copy");
+        tracing::info!("compacted the row store");
         sync_tree(&self.directory)
     }
 
@@ -380,7 +384,7 @@ impl SledRows {
         self.has_failed.store(false, Relaxed);
         drop(db);
         self.reserved.grow_fully(&self.directory);
-        tracing::warn!(directory = %self.directory.display(), "the disk was full, and the row store was opened again");
+        tracing::warn!(directory = %self.directory.display(), "reopened the row store after the disk was full");
         Ok(())
     }
 }

@@ -180,8 +180,8 @@ pub fn reread_whole(path: &Path) -> io::Result<()> {
         false => io::Error::new(
             error.kind(),
             format!(
-                "reading {}: {error}; if this lasts, move the store's directory away: its rows are rebuilt from the log and from \
-                 other nodes",
+                "cannot read {}: {error}; if the error persists, move the store's directory aside, and its rows will \
+                 be rebuilt from the log and from other nodes",
                 path.display()
             ),
         ),

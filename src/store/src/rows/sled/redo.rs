@@ -77,7 +77,7 @@ impl Changes {
         let mut bytes = header.to_vec();
         (&mut self.0).take(length).read_to_end(&mut bytes)?;
         let change = decode(&bytes).and_then(|batch| batch.into_iter().next());
-        change.map(Some).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the redo file is damaged"))
+        change.map(Some).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the redo file is corrupt"))
     }
 }
 
@@ -121,7 +121,7 @@ impl Redo {
         (&mut file).take(HEADER_BYTES as u64).read_to_end(&mut header)?;
         io::copy(&mut file, &mut body)?;
         if header.strip_prefix(MAGIC) != Some(&body.crc32c().to_le_bytes()) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", self.path.display())));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{} is corrupt", self.path.display())));
         }
         file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
         Ok(Some(Changes(file)))
