@@ -4,89 +4,89 @@ use hourmark_auth::Right;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A key to create.
+/// A request to create an API key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeyRequest {
-    /// What lists, refusals and the audit call it.
+    /// The key's name, as shown in key lists, error messages and the audit log.
     #[schema(example = "checkout-servers")]
     pub name: String,
-    /// At least one.
+    /// The key's permissions. At least one is required.
     pub can: Vec<Right>,
-    /// Names of apps, and prefixes with a `*` at their end; without it, all apps.
+    /// The apps that the key can access: app names, or prefixes that end with `*`. The default is all apps.
     #[schema(example = json!(["checkout*"]))]
     pub apps: Option<Vec<String>>,
-    /// After how long it ends; without it, never.
+    /// The key's lifetime. By default, the key never expires.
     #[schema(example = "90d")]
     pub expires: Option<String>,
-    /// Events that it may send to each node.
+    /// The maximum number of events per second that the key can send to each node.
     #[schema(minimum = 1)]
     pub events_per_second: Option<u64>,
-    /// Apps without events that it may begin through each node.
+    /// The maximum number of new apps per hour that the key can create through each node.
     #[schema(minimum = 1)]
     pub new_apps_per_hour: Option<u64>,
-    /// Bytes of its requests in progress at each node.
+    /// The maximum total size, in bytes, of the key's requests in flight on each node.
     #[schema(minimum = 1)]
     pub bytes_in_flight: Option<u64>,
-    /// The SHA-256, in hexadecimal, of a random secret that the caller has drawn. The request may then be repeated. Without it the
-    /// node draws the secret.
+    /// The SHA-256 hash, in hexadecimal, of a random secret that the caller generated. This makes the request safe to
+    /// retry. If omitted, the node generates the secret.
     pub secret_sha256: Option<String>,
 }
 
-/// A key, without its secret.
+/// An API key, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KeyAnswer)]
 pub struct KeyResponse {
-    /// Its name.
+    /// The key's name.
     pub name: String,
-    /// What it allows.
+    /// The key's permissions.
     pub can: Vec<Right>,
-    /// The apps that it is for.
+    /// The apps that the key can access.
     pub apps: Vec<String>,
-    /// When it was created.
+    /// The time at which the key was created.
     pub created: String,
-    /// When it ends.
+    /// The time at which the key expires, or null if it never expires.
     #[schema(required)]
     pub expires: Option<String>,
-    /// Events that it may send to each node.
+    /// The maximum number of events per second that the key can send to each node.
     #[schema(required)]
     pub events_per_second: Option<u64>,
-    /// Apps without events that it may begin through each node.
+    /// The maximum number of new apps per hour that the key can create through each node.
     #[schema(required)]
     pub new_apps_per_hour: Option<u64>,
-    /// Bytes of its requests in progress at each node.
+    /// The maximum total size, in bytes, of the key's requests in flight on each node.
     #[schema(required)]
     pub bytes_in_flight: Option<u64>,
 }
 
-/// All keys.
+/// All API keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = KeysAnswer)]
 pub struct KeysResponse {
-    /// By name.
+    /// The keys, sorted by name.
     pub keys: Vec<KeyResponse>,
 }
 
-/// What has become of a change of the keys.
+/// The result of creating or removing an API key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeyChange {
-    /// The secret of a new key, if the node has drawn it. It is shown only here.
+    /// The secret of the new key, if the node generated it. The secret cannot be retrieved later.
     #[schema(required)]
     pub secret: Option<String>,
-    /// Whether the cluster has an admin key for all apps now, so that every request needs a key.
+    /// Whether authentication is now enabled, which is the case when the cluster has an admin key for all apps.
     pub closed: bool,
-    /// Nodes that have not confirmed the change. They go by the keys that they know until they catch up.
+    /// The nodes that have not confirmed the change. These nodes use the previous keys until they catch up.
     pub pending_nodes: Vec<u64>,
 }
 
-/// The limits of a join token.
+/// A request to create a join token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JoinTokenRequest {
-    /// After how long it ends.
+    /// The token's lifetime.
     #[schema(example = "1h")]
     pub expires: String,
-    /// How many nodes it lets in.
+    /// The number of nodes that can join with the token.
     #[schema(minimum = 1, maximum = 4294967295u32, example = 1)]
     pub uses: u32,
 }
@@ -95,46 +95,47 @@ pub struct JoinTokenRequest {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = JoinTokenAnswer)]
 pub struct JoinTokenResponse {
-    /// It is shown only here.
+    /// The token. It cannot be retrieved later.
     pub token: String,
-    /// What the audit calls it.
+    /// The token's ID in the audit log.
     pub id: String,
-    /// When it ends.
+    /// The time at which the token expires.
     pub expires: String,
 }
 
-/// What was revoked.
+/// The result of revoking all join tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TokensRevoked {
-    /// Tokens that could still have let a node in.
+    /// The number of revoked tokens that were still valid.
     pub revoked: u64,
 }
 
-/// The newest records of the audit.
+/// The newest records of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = AuditAnswer)]
 pub struct AuditResponse {
-    /// The oldest first.
+    /// The records, oldest first.
     pub records: Vec<AuditEntry>,
 }
 
-/// Something that changed the cluster or erased, or was meant to.
+/// A request to change the cluster or to erase data, whether or not it succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditEntry {
-    /// When it was asked for.
+    /// The time of the request.
     #[schema(example = "2026-11-22T20:15:03Z")]
     pub time: String,
-    /// A key, a node's certificate, or `anybody` in an open cluster.
+    /// The caller: an API key, a node's certificate, or `anonymous` if authentication is not enabled.
     #[schema(example = "key ops")]
     pub who: String,
-    /// The address that it came from; behind a proxy, the proxy's.
+    /// The caller's address. Behind a proxy, this is the proxy's address.
     pub from: String,
-    /// The node that was asked.
+    /// The ID of the node that received the request.
     pub node: u64,
-    /// What was asked for.
+    /// The requested operation.
     #[schema(example = "remove node 3 by force")]
     pub what: String,
-    /// `done`, or `refused` or `not known` with a status; null while it is being done, or if its node or client went away.
+    /// `done`, or `rejected` or `unknown` followed by the HTTP status. Null while the operation is in progress, or if
+    /// the node stopped or the client disconnected before it finished.
     #[schema(required)]
     pub outcome: Option<String>,
 }

@@ -5,49 +5,50 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The cluster, as one node knows it.
+/// The state of the cluster, as seen by one node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ClusterAnswer)]
 pub struct ClusterResponse {
-    /// The cluster's identity, drawn when its first node started.
+    /// The cluster's random ID, generated when the first node started.
     #[schema(example = "9f0d3c2b1a0e4d5c8b7a6f5e4d3c2b1a")]
     pub cluster_id: String,
-    /// The node that answers.
+    /// The ID of the responding node.
     #[serde(default)]
     #[schema(required, example = 1)]
     pub node_id: u64,
-    /// What all nodes understand. Rises by itself when the last older node is updated or removed, and never goes down.
+    /// The feature level that all nodes support. The level rises automatically when the last older node is upgraded or
+    /// removed, and never decreases.
     #[schema(required, nullable = false, example = 3)]
     pub feature_level: Option<u16>,
-    /// All nodes that have not left, by id.
+    /// All nodes that have not been removed, sorted by ID.
     pub nodes: Vec<NodeResponse>,
-    /// All partitions, by id.
+    /// All partitions, sorted by ID.
     pub partitions: Vec<PartitionResponse>,
-    /// Settings that all nodes of the cluster share; fixed when the cluster was created.
+    /// The settings that all nodes share. They are fixed when the cluster is created.
     #[serde(default)]
     #[schema(required)]
     pub settings: SettingsResponse,
-    /// Disk space of the answering node, in bytes; null if it cannot be determined.
+    /// The disk space that the responding node uses, in bytes, or null if it cannot be determined.
     #[serde(default)]
     #[schema(required, example = 73400320)]
     pub disk_used_bytes: Option<u64>,
-    /// What protects the answering node.
+    /// The security status of the responding node.
     #[serde(default)]
     #[schema(required)]
     pub security: SecurityResponse,
 }
 
-/// What protects a node.
+/// The security status of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = SecurityAnswer)]
 pub struct SecurityResponse {
-    /// Whether a request needs a key.
+    /// Whether requests require an API key.
     pub needs_key: bool,
-    /// Whether its HTTP port speaks TLS.
+    /// Whether the node's HTTP port uses TLS.
     pub https: bool,
-    /// Whether all nodes talk to each other by TLS only.
+    /// Whether all traffic between nodes requires TLS.
     pub nodes_encrypted: bool,
-    /// Its ports that are open to anybody on a network, each in a sentence.
+    /// One warning for each port of the node that is exposed to the network without authentication.
     pub warnings: Vec<String>,
 }
 
@@ -55,19 +56,19 @@ pub struct SecurityResponse {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = SettingsAnswer)]
 pub struct SettingsResponse {
-    /// Limit for the relative error of a quantile; with up to 64 values quantiles are exact.
+    /// The maximum relative error of a quantile. Quantiles of up to 64 values are exact.
     #[serde(default)]
     #[schema(required, example = 0.01)]
     pub relative_accuracy: f64,
-    /// How long after its end an hour is kept open, in ms of event time.
+    /// How long an hour stays open after it ends, in milliseconds of event time.
     #[serde(default)]
     #[schema(required, example = 3600000)]
     pub lateness_ms: u64,
-    /// How many partitions there are.
+    /// The number of partitions.
     #[serde(default)]
     #[schema(required, example = 6)]
     pub partitions: usize,
-    /// How many replicas each partition should have, if there are enough nodes.
+    /// The number of replicas per partition, if the cluster has enough nodes.
     #[serde(default)]
     #[schema(required, example = 3)]
     pub replication_factor: u8,
@@ -77,54 +78,56 @@ pub struct SettingsResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = NodeAnswer)]
 pub struct NodeResponse {
-    /// Its id, which no other node ever gets.
+    /// The node's ID. IDs are never reused.
     #[schema(example = 1)]
     pub id: u64,
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its address for clients, `host:port`.
+    /// The address for clients, as `host:port`.
     #[schema(example = "127.0.0.1:3600")]
     pub http_addr: String,
-    /// Its address for other nodes, `host:port`.
+    /// The address for other nodes, as `host:port`.
     #[schema(example = "127.0.0.1:3601")]
     pub cluster_addr: String,
-    /// Whether the cluster has heard from it lately.
+    /// Whether the cluster has heard from the node recently.
     pub alive: bool,
-    /// Whether it takes its share of replicas and leaderships.
+    /// The node's state, which determines whether the node is assigned replicas and leads partitions.
     #[serde(default)]
     #[schema(required)]
     pub standing: NodeState,
-    /// The version of its program; null if the answering node has not heard from it since its own start.
+    /// The node's Hourmark version, or null if the responding node has not heard from this node since starting.
     #[schema(required, example = "0.2.0")]
     pub version: Option<String>,
-    /// The highest feature level that it understands; null likewise.
+    /// The highest feature level that the node supports, or null if the responding node has not heard from this node
+    /// since starting.
     #[schema(required, example = 3)]
     pub feature_level: Option<u16>,
 }
 
-/// The standing of a node in its cluster.
+/// The state of a node in its cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = Standing)]
 pub enum NodeState {
-    /// It takes its share.
+    /// The node is assigned replicas and leads partitions as usual.
     #[default]
     Active,
-    /// It was silent for so long that other nodes took over its replicas; it gets replicas again when it is back.
+    /// The node was unreachable for so long that its replicas moved to other nodes. It gets replicas again when it
+    /// returns.
     Away,
-    /// An operator is having its replicas moved to other nodes.
+    /// The node's replicas are being moved to other nodes at an operator's request.
     Draining,
-    /// It was removed for good.
+    /// The node was removed permanently.
     Left,
 }
 
-/// The new standing of a node.
+/// The result of draining or removing a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeChange {
-    /// The node's id.
+    /// The node's ID.
     #[schema(example = 3)]
     pub id: u64,
-    /// Its standing from now on.
+    /// The node's new state.
     pub standing: NodeState,
 }
 
@@ -143,42 +146,44 @@ impl From<cluster_base::NodeState> for NodeState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = PartitionAnswer)]
 pub struct PartitionResponse {
-    /// Its number.
+    /// The partition's number.
     pub id: u16,
-    /// The node that leads it; null if no leader with a majority of the replicas is known.
+    /// The ID of the leader, or null if no leader with a majority of the replicas is known.
     #[schema(required, example = 1)]
     pub leader: Option<u64>,
     /// The nodes whose replicas vote and are up to date.
     #[schema(example = json!([1, 2, 3]))]
     pub replicas: Vec<u64>,
-    /// The nodes whose replicas vote; empty if there is no leader to tell them.
+    /// The nodes whose replicas vote. Empty if the partition has no leader to report them.
     #[serde(default)]
     #[schema(required, example = json!([1, 2, 3]))]
     pub voters: Vec<u64>,
-    /// The nodes whose replicas still catch up and do not vote yet.
+    /// The nodes whose replicas are catching up and do not vote yet.
     #[serde(default)]
     #[schema(required)]
     pub learners: Vec<u64>,
-    /// Raft's term.
+    /// The Raft term.
     pub term: u64,
-    /// The last entry known to be committed; null if there is none.
+    /// The offset of the last entry known to be committed, or null if there is none.
     #[serde(default)]
     #[schema(required)]
     pub commit_offset: Option<u64>,
-    /// The last entry applied by the answering node's replica, or by the leader's if it has none.
+    /// The offset of the last entry applied by the responding node's replica, or by the leader if the node has no
+    /// replica.
     #[serde(default)]
     #[schema(required)]
     pub applied_offset: Option<u64>,
-    /// The last entry whose events are in stored rollups. Null before the first checkpoint, or if neither the answering node
-    /// nor the leader could tell.
+    /// The offset of the last entry whose events are in stored rollups. Null before the first checkpoint, or if neither
+    /// the responding node nor the leader could report it.
     #[serde(default)]
     #[schema(required)]
     pub consumed_offset: Option<u64>,
-    /// Committed events that are not in stored rollups yet; null if neither the answering node nor the leader could tell.
+    /// The number of committed events that are not yet in stored rollups. Null if neither the responding node nor the
+    /// leader could report it.
     #[serde(default)]
     #[schema(required)]
     pub lag_events: Option<u64>,
-    /// Size of its log, in bytes.
+    /// The size of the partition's log, in bytes.
     #[serde(default)]
     #[schema(required)]
     pub log_bytes: u64,
@@ -188,14 +193,14 @@ pub struct PartitionResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = DigestAnswer)]
 pub struct DigestResponse {
-    /// The node that answers.
+    /// The ID of the responding node.
     #[schema(example = 1)]
     pub node_id: u64,
-    /// One for each replica, by partition.
+    /// One digest per replica, sorted by partition.
     pub partitions: Vec<Digest>,
 }
 
-/// The digest of a replica, and what became of the events in its log: `events` = `counted` + `duplicate` + `quarantined` +
+/// The digest of a replica, and counts of the events in its log: `events` = `counted` + `duplicate` + `quarantined` +
 /// `pending`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Digest {
@@ -203,22 +208,22 @@ pub struct Digest {
     pub partition: u16,
     /// The stored rollups hold all events up to and including this offset; null before the first checkpoint.
     pub consumed_offset: Option<u64>,
-    /// Equal on replicas with equal rollups; hexadecimal.
+    /// A hash of the stored rollups, in hexadecimal. Replicas with equal rollups have equal digests.
     #[schema(example = "5d41402abc4b2a76b9719d911017c592")]
     pub digest: String,
     /// Events in the log up to the last entry that this replica has applied.
     #[schema(example = 100_000)]
     pub events: u64,
-    /// Events that were counted. All but the `erased` ones are in stored rollups.
+    /// Events that were counted. Except for the `erased` events, they are in stored rollups.
     #[schema(example = 99_990)]
     pub counted: u64,
-    /// Events that are not counted because they had been sent before.
+    /// Events that were not counted because they were duplicates.
     #[schema(example = 10)]
     pub duplicate: u64,
     /// Events in entries that could not be aggregated and were quarantined.
     #[schema(example = 0)]
     pub quarantined: u64,
-    /// Acked events behind `consumed_offset`. They are in every linearizable answer, but not yet in stored rollups.
+    /// Acknowledged events after `consumed_offset`. Linearizable queries include them, but stored rollups do not yet.
     #[serde(default)]
     #[schema(required, example = 0)]
     pub pending: u64,
@@ -232,7 +237,7 @@ pub struct Digest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = QuarantineAnswer)]
 pub struct QuarantineResponse {
-    /// By partition and offset; at most 1,000.
+    /// Up to 1,000 entries, sorted by partition and offset.
     pub entries: Vec<QuarantinedEntry>,
 }
 
@@ -241,12 +246,12 @@ pub struct QuarantineResponse {
 pub struct QuarantinedEntry {
     /// The partition.
     pub partition: u16,
-    /// Its offset in the log.
+    /// The entry's offset in the log.
     pub offset: u64,
-    /// Number of events in it.
+    /// The number of events in the entry.
     pub events: u64,
-    /// Its size in bytes.
+    /// The size of the entry, in bytes.
     pub bytes: u64,
-    /// Why it was quarantined.
+    /// The reason why the entry was quarantined.
     pub reason: String,
 }

@@ -11,46 +11,48 @@ pub const RANGES_MAX: usize = 10_000;
 /// How a retention without an end is written.
 pub const FOREVER: &str = "forever";
 
-/// Hours of apps to erase.
+/// A request to erase time ranges of apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EraseRequest {
-    /// At most 10,000.
+    /// Up to 10,000 ranges to erase.
     pub ranges: Vec<AppRange>,
 }
 
-/// Hours of one app.
+/// A range of whole hours of one app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AppRange {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// The start of the first hour; without it, from the beginning.
+    /// The start of the first hour. If omitted, the range has no lower bound.
     #[schema(example = "2026-11-22")]
     pub from: Option<String>,
-    /// The end of the last hour; without it, to the end.
+    /// The end of the last hour. If omitted, the range has no upper bound.
     #[schema(example = "2026-11-22T20")]
     pub to: Option<String>,
 }
 
-/// What was erased, or would be.
+/// The data that was erased, or that would be erased in a dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = EraseAnswer)]
 pub struct EraseResponse {
-    /// Apps that had any of it.
+    /// The number of affected apps.
     pub apps: u64,
-    /// Hours with events, of all apps together.
+    /// The number of erased hours with events, summed over all apps.
     pub hours: u64,
-    /// Events in these hours, quarantined ones included.
+    /// The number of events in these hours, including quarantined events.
     pub events: u64,
-    /// Whether they were only counted.
+    /// Whether this was a dry run, which erases nothing.
     pub dry_run: bool,
-    /// Whether a request with this `Idempotency-Key` came before. The numbers are then those of that one, or zero after 256 others.
+    /// Whether an earlier request had the same `Idempotency-Key`. If so, the counts are those of the earlier request,
+    /// or zero if 256 other requests have followed it.
     pub repeated: bool,
-    /// A `local` read with this as `after` shows none of it.
+    /// Pass this token as `after` to ensure that a query with `consistency=local` does not return the erased data.
     pub token: String,
-    /// Nodes that have not confirmed it. Until they catch up, their `local` answers without `after` may show what is gone.
+    /// The nodes that have not confirmed the erasure. Until these nodes catch up, their `local` queries without `after`
+    /// may return erased data.
     pub pending_nodes: Vec<u64>,
 }
 
@@ -58,25 +60,26 @@ pub struct EraseResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// How long an hour is kept after its end: whole hours or days, or `forever`.
+    /// How long an hour is kept after it ends: a whole number of hours or days, or `forever`.
     #[schema(example = "400d")]
     pub retention: String,
-    /// The same for apps whose names begin so. The longest prefix decides.
+    /// The retention for apps whose names start with a prefix. If several prefixes match, the longest one wins.
     #[schema(example = json!({"staging-": "7d"}))]
     pub retention_by_prefix: BTreeMap<String, String>,
-    /// `15m`: hours whose events all come from now on have quarters too. A request without it leaves it as it is.
+    /// The time resolution. With `15m`, hours that get their first event after the change also have 15-minute windows.
+    /// If a request omits this field, the resolution stays unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub window: Option<Window>,
-    /// How often they have changed. A request that has it is refused if they have changed since.
+    /// The number of times that the settings have changed. A request with an outdated revision is rejected.
     pub revision: Option<u64>,
 }
 
-/// New settings, and what has expired by them.
+/// The new settings, and the data that expired because of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SettingsChange {
-    /// The settings.
+    /// The new settings.
     pub settings: Settings,
-    /// What they have erased, or would.
+    /// The data that the new settings erased, or would erase in a dry run.
     pub expired: EraseResponse,
 }

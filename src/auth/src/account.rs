@@ -25,7 +25,7 @@ pub struct Account {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// It is about an app that its key is not for.
-    #[error("the key {key} is for {scope}, and not for {app:?}")]
+    #[error("API key {key} cannot access {app:?}: its scope is {scope}")]
     OutOfScope {
         /// The key's name.
         key: String,
@@ -35,7 +35,7 @@ pub enum Denied {
         app: String,
     },
     /// Its key has used up a quota.
-    #[error("the key {key} may {limit} on each node")]
+    #[error("API key {key} exceeded its limit of {limit} on this node")]
     OverQuota {
         /// The key's name.
         key: String,
@@ -46,7 +46,8 @@ pub enum Denied {
     },
     /// It has more new apps than its key may ever begin at once.
     #[error(
-        "the key {key} may begin {most} new apps an hour, and this request has {apps}: send them in parts, or with another key"
+        "this request has {apps} new apps, but API key {key} is limited to {most} new apps per hour: split the \
+         request, or use another key"
     )]
     TooManyAtOnce {
         /// The key's name.
@@ -58,8 +59,8 @@ pub enum Denied {
     },
     /// It has new apps, and the cluster as many as it may.
     #[error(
-        "the cluster may have {apps_max} apps, and {app:?} would be one too many: is something that varies in its name? Erase apps, or \
-         raise apps_max"
+        "cannot create app {app:?}: the cluster has reached its limit of {apps_max} apps. Check that app names do \
+         not contain variable parts such as IDs, then erase unused apps or raise apps_max"
     )]
     TooManyApps {
         /// The limit.
@@ -68,7 +69,7 @@ pub enum Denied {
         app: String,
     },
     /// It cannot be found out now whether its apps are new.
-    #[error("it is not known whether its apps are new: {0}")]
+    #[error("cannot check whether the apps in this request are new: {0}")]
     Unknown(String),
 }
 
@@ -88,7 +89,7 @@ impl Account {
     /// Counts events; none only asks whether any may come.
     pub fn count_events(&self, events: u64) -> Result<(), Denied> {
         let (Some(bucket), Some(size)) = (&self.events, self.key.quota.events_per_second) else { return Ok(()) };
-        lock(bucket).borrow(events).map_err(|wait| self.over(format!("send {size} events a second"), wait))
+        lock(bucket).borrow(events).map_err(|wait| self.over(format!("{size} events per second"), wait))
     }
 
     fn over(&self, limit: String, wait: Duration) -> Denied {
@@ -156,7 +157,7 @@ impl RequestQuota {
         if apps > size {
             return Err(Denied::TooManyAtOnce { key: account.name.clone(), most: size, apps });
         }
-        lock(bucket).take(apps).map_err(|wait| account.over(format!("begin {size} new apps an hour"), wait))
+        lock(bucket).take(apps).map_err(|wait| account.over(format!("{size} new apps per hour"), wait))
     }
 
     /// Counts bytes that it is about to hold. A key's only request may exceed the quota, or it could never pass.
@@ -169,7 +170,7 @@ impl RequestQuota {
         else {
             return Ok(());
         };
-        let limit = format!("have {} under way", format_bytes(usize::try_from(bytes_max).unwrap_or(usize::MAX)));
+        let limit = format!("{} in flight", format_bytes(usize::try_from(bytes_max).unwrap_or(usize::MAX)));
         let denied = account.over(limit, Duration::from_secs(1));
         self.release(bytes);
         Err(denied)

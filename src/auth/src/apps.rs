@@ -148,7 +148,7 @@ impl Shared {
                 Recount::Failed(reason) => Err(reason.clone()),
                 _ => Ok(()),
             },
-            _ => Err("the cluster's apps are being counted".to_owned()),
+            _ => Err("the node is still counting the cluster's apps".to_owned()),
         }
     }
 

@@ -17,15 +17,15 @@ pub const KEY_PREFIX: &str = "hm_";
 /// All keys are written at each change of the metadata.
 pub const KEYS_MAX: usize = 1000;
 
-/// What a key allows.
+/// A permission of an API key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Right {
     /// Send events.
     Write,
-    /// Ask questions; for all apps also the state and the metrics of the cluster.
+    /// Run queries. A key for all apps can also read the cluster's status and metrics.
     Read,
-    /// Both, and erase; for all apps also change the cluster and its keys.
+    /// Send events, run queries and erase data. A key for all apps can also change the cluster and its API keys.
     Admin,
 }
 
@@ -80,11 +80,13 @@ impl Key {
 pub fn check_name(name: &str) -> Result<(), &'static str> {
     let is_plain = |letter: u8| letter.is_ascii_alphanumeric() || b"-_.".contains(&letter);
     if name.starts_with(KEY_PREFIX) {
-        return Err("this looks like the secret of a key, and its name is needed");
+        return Err("expected the name of an API key, but this looks like a secret");
     }
     match name.len() <= 64 && name.bytes().all(is_plain) && name.starts_with(char::is_alphanumeric) {
         true => Ok(()),
-        false => Err("takes 1 to 64 letters, digits, - _ and ., with a letter or digit first"),
+        false => {
+            Err("must have 1 to 64 letters, digits, hyphens, underscores or dots, and start with a letter or digit")
+        }
     }
 }
 

@@ -25,7 +25,7 @@ impl Pattern {
         let prefix = text.strip_suffix('*');
         let name = prefix.unwrap_or(text);
         if name.contains('*') {
-            return Err(format!("{text:?}: a * may only stand at the end"));
+            return Err(format!("{text:?}: * is only allowed at the end"));
         }
         if text != "*" {
             AppId::check(name).map_err(|error| format!("{text:?}: {error}"))?;
@@ -54,7 +54,7 @@ impl Scope {
     /// Reads patterns like `checkout` and `checkout*`.
     pub fn parse(texts: &[String]) -> Result<Scope, String> {
         if !(1..=PATTERNS_MAX).contains(&texts.len()) {
-            return Err(format!("takes 1 to {PATTERNS_MAX} names or prefixes like checkout*"));
+            return Err(format!("must have 1 to {PATTERNS_MAX} app names or prefixes, such as checkout*"));
         }
         let mut patterns = texts.iter().map(|text| Pattern::parse(text)).collect::<Result<Vec<_>, _>>()?;
         // A prefix comes right before all that it covers.

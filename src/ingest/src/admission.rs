@@ -35,7 +35,7 @@ pub const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Overloaded {
     /// The node's.
-    #[error("this node has as many events under way as it may hold")]
+    #[error("this node has reached its limit of events in flight")]
     Node,
     /// That of the request's key.
     #[error(transparent)]

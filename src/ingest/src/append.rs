@@ -37,16 +37,16 @@ const _: () = assert!(CLOCK_AHEAD_MAX_MS == 10 * 60 * 1000);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// The entry is larger than the log allows; trying again does not help.
-    #[error("append an entry larger than the log takes")]
+    #[error("the events exceed the maximum size of a log entry")]
     TooLarge,
     /// The disk of the partition's leader is full. This attempt stored nothing; trying again later is safe.
     #[error("the disk of the partition's leader is full")]
     DiskFull,
     /// This node's clock is far ahead of that of the partition's leader. This attempt stored nothing; trying again later, or
     /// at another node, is safe.
-    #[error("this node's clock is more than 10 minutes ahead of that of the partition's leader")]
+    #[error("this node's clock is more than 10 minutes ahead of the partition leader's clock")]
     ClockSkew,
     /// No leader, no majority or no answer in time. Whether the entry counts is unknown; trying again is safe.
-    #[error("append to the partition's leader: {0}")]
+    #[error("cannot write to the partition's leader: {0}")]
     Unavailable(String),
 }

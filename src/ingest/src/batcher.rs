@@ -92,7 +92,7 @@ impl Batcher {
 }
 
 fn too_late() -> AppendError {
-    AppendError::Unavailable("no answer before the deadline".to_owned())
+    AppendError::Unavailable("no response before the deadline".to_owned())
 }
 
 /// Makes entries of parts and appends them, until the last [`Batcher`] is dropped and all entries are answered.
@@ -161,7 +161,7 @@ impl Appender {
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
         match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(results) if results.parts.len() == entry.parts => Ok(results),
-            _ => Err(AppendError::Unavailable("the answer does not fit the entry".to_owned())),
+            _ => Err(AppendError::Unavailable("the leader's response does not match the log entry".to_owned())),
         }
     }
 }

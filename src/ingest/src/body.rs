@@ -25,7 +25,7 @@ pub enum DecompressError {
     #[error("the decompressed body is larger than {0} bytes")]
     TooLarge(usize),
     /// The body is not valid in its encoding.
-    #[error("decompress the body")]
+    #[error("cannot decompress the body")]
     Damaged(#[source] io::Error),
     /// The node's budget is used up.
     #[error(transparent)]

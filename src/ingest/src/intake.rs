@@ -100,23 +100,23 @@ pub enum Error {
     #[error(transparent)]
     BatchTooLarge(#[from] BatchTooLarge),
     /// No reader takes the body; nothing was stored.
-    #[error("the body is not read: {0}")]
+    #[error("cannot read the body: {0}")]
     Unread(String),
     /// The body is of a kind that nodes do not read, or not of the kind that it is declared to be; nothing was stored.
-    #[error("the body is not read: {0}")]
+    #[error("cannot read the body: {0}")]
     Unsupported(String),
     /// The sequence was used for another body; nothing of this one was stored.
-    #[error("this producer used the sequence before, with another body")]
+    #[error("this producer already used the sequence number with a different body")]
     SequenceReused,
     /// The sequence is older than all that are remembered. An earlier attempt may have counted; this one did not.
-    #[error("this producer's sequence is older than what is remembered of it")]
+    #[error("the sequence number is too old to be deduplicated")]
     SequenceExpired,
     /// The home partition has accepted the sequence, but another partition knows it with another body, or remembers only newer ones.
     /// Some of the events may count.
-    #[error("one of the partitions knows this producer's sequence with another body, or only newer ones")]
+    #[error("one partition rejected the sequence number, because it was used with a different body or is too old")]
     PartlyRefused,
     /// A partition remembers as many producers as it can. Events of other partitions may count; trying again is safe.
-    #[error("too many producers were active lately")]
+    #[error("too many producers were active recently")]
     TooManyProducers,
     /// Not all events are known to be durable: the outcome is unknown.
     #[error(transparent)]

@@ -66,7 +66,7 @@ impl Request {
 
 /// A request has more events for one partition than a batch may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the events for one partition take {bytes} bytes, more than {BATCH_BYTES_MAX}")]
+#[error("the events for one partition need {bytes} bytes, but the limit is {BATCH_BYTES_MAX}")]
 pub struct BatchTooLarge {
     /// The size of their batch.
     pub bytes: usize,

@@ -23,13 +23,23 @@ pub struct AccessMetrics {
 impl AccessMetrics {
     pub(crate) fn register(registry: &mut Registry) -> AccessMetrics {
         let metrics = AccessMetrics::default();
-        registry.register("refused", "Requests refused for their key or for plain text", metrics.refused.clone());
-        registry.register("without_key", "Requests let in without a known key", metrics.without_key.clone());
-        registry.register("plain", "Requests let in without TLS", metrics.plain.clone());
-        for (number, port) in ["http", "cluster"].into_iter().enumerate() {
-            let help = format!("1 if {port}_addr is beyond loopback and open to anybody");
+        registry.register(
+            "refused",
+            "Requests rejected because of their API key, or for not using TLS",
+            metrics.refused.clone(),
+        );
+        registry.register(
+            "without_key",
+            "Requests allowed without a known API key, because authentication is not enabled",
+            metrics.without_key.clone(),
+        );
+        registry.register("plain", "Requests allowed without TLS", metrics.plain.clone());
+        for (number, (port, protection)) in
+            [("http", "authentication"), ("cluster", "mutual TLS")].into_iter().enumerate()
+        {
+            let help = format!("1 if {port}_addr listens beyond loopback without {protection}, otherwise 0");
             registry.register(format!("{port}_exposed"), help, metrics.exposed[number].clone());
-            let help = format!("When the certificate of {port}_addr expires, since 1970; 0 without one");
+            let help = format!("Unix time at which the certificate of {port}_addr expires, or 0 without a certificate");
             let expiry = metrics.expiry[number].clone();
             registry.register_with_unit(format!("{port}_certificate_expiry"), help, Unit::Seconds, expiry);
         }

@@ -197,20 +197,24 @@ fn timing(registry: &mut Registry, name: &str, help: &str) -> Histogram {
 impl IngestMetrics {
     fn register(registry: &mut Registry) -> IngestMetrics {
         IngestMetrics {
-            requests: counter(registry, "requests", "Requests with events that were answered, whatever the answer"),
-            refused: counter(registry, "refused", "Requests with events turned away with 429 or 503"),
-            accepted: counter(registry, "events_accepted", "Events made durable and counted"),
-            duplicate: counter(registry, "events_duplicate", "Events of requests that had been counted before"),
-            rejected: counter(registry, "events_rejected", "Lines refused"),
+            requests: counter(registry, "requests", "Ingest requests that received a response, with any status"),
+            refused: counter(registry, "refused", "Ingest requests rejected with status 429 or 503"),
+            accepted: counter(registry, "events_accepted", "Events stored durably and counted"),
+            duplicate: counter(registry, "events_duplicate", "Events in retried requests that were already counted"),
+            rejected: counter(registry, "events_rejected", "Rejected lines"),
             rejections: RejectionCounts::register(registry),
-            bytes: byte_counter(registry, "received", "Bytes of events after decompression"),
-            in_flight_bytes: byte_level(registry, "in_flight", "Bytes of events taken in and not yet durable"),
+            bytes: byte_counter(registry, "received", "Bytes of events received, after decompression"),
+            in_flight_bytes: byte_level(registry, "in_flight", "Bytes of events received but not yet durable"),
             clock_skew: counter(
                 registry,
                 "clock_skew",
-                "Entries refused because this node's clock is far ahead of a leader's",
+                "Log entries rejected because this node's clock is far ahead of the leader's",
             ),
-            append_seconds: timing(registry, "append", "Time from an entry's first append to its answer"),
+            append_seconds: timing(
+                registry,
+                "append",
+                "Time from the first attempt to append a log entry until the result, including retries",
+            ),
         }
     }
 }
@@ -219,23 +223,24 @@ impl AggregateMetrics {
     fn register(registry: &mut Registry) -> AggregateMetrics {
         AggregateMetrics {
             folded: counter(registry, "events_folded", "Events aggregated by this node"),
-            late: counter(registry, "events_late", "Events aggregated after their window had been sealed"),
-            checkpoints: counter(registry, "checkpoints", "Checkpoints that the log took"),
+            late: counter(registry, "events_late", "Events aggregated after their window was sealed"),
+            checkpoints: counter(registry, "checkpoints", "Committed checkpoints"),
             checkpoints_failed: counter(
                 registry,
                 "checkpoints_failed",
-                "Checkpoints that the log is not known to have taken",
+                "Checkpoints that failed or whose outcome is unknown",
             ),
-            checkpoint_bytes: byte_counter(registry, "checkpoint", "Bytes of checkpoints proposed"),
+            checkpoint_bytes: byte_counter(registry, "checkpoint", "Bytes of proposed checkpoints"),
             restarts: counter(
                 registry,
                 "restarts",
-                "Aggregators started again after a panic, a stall or a checkpoint that is not known to be applied",
+                "Aggregator restarts after a panic, a stall or a checkpoint with an unknown outcome",
             ),
             quarantined: counter(
                 registry,
                 "entries_quarantined",
-                "Entries quarantined because they ended three aggregators or cannot be read",
+                "Log entries that this node quarantined because they are unreadable or made the aggregator fail \
+                 three times",
             ),
         }
     }
@@ -244,10 +249,10 @@ impl AggregateMetrics {
 impl StoreMetrics {
     fn register(registry: &mut Registry) -> StoreMetrics {
         StoreMetrics {
-            dirty_rows: level(registry, "dirty_rows", "Rows changed since the last write-out"),
-            rows_written: counter(registry, "rows_written", "Rows written out"),
-            write_out_seconds: timing(registry, "write_out", "Time of a write-out until it is durable"),
-            rebuilds: counter(registry, "rebuilds", "Stores and partitions that were damaged and rebuilt"),
+            dirty_rows: level(registry, "dirty_rows", "Rows changed since the last flush"),
+            rows_written: counter(registry, "rows_written", "Rows flushed to the store"),
+            write_out_seconds: timing(registry, "write_out", "Time until a flush is durable"),
+            rebuilds: counter(registry, "rebuilds", "Stores and partitions rebuilt after corruption"),
         }
     }
 }
@@ -255,13 +260,17 @@ impl StoreMetrics {
 impl QueryMetrics {
     fn register(registry: &mut Registry) -> QueryMetrics {
         QueryMetrics {
-            requests: counter(registry, "requests", "Questions asked"),
-            unavailable: counter(registry, "unavailable", "Questions answered with 503"),
-            not_modified: counter(registry, "not_modified", "Answers 304, the client had it already"),
-            cache_hits: counter(registry, "cache_hits", "Rollups whose cached copy was still the newest"),
-            cache_misses: counter(registry, "cache_misses", "Rollups that were not cached, or no longer the newest"),
+            requests: counter(registry, "requests", "Queries received"),
+            unavailable: counter(registry, "unavailable", "Queries that returned status 503"),
+            not_modified: counter(registry, "not_modified", "Queries that returned status 304 (not modified)"),
+            cache_hits: counter(registry, "cache_hits", "Rollups whose cached copy was current"),
+            cache_misses: counter(
+                registry,
+                "cache_misses",
+                "Rollups that were not cached, or whose cached copy was outdated",
+            ),
             cache_bytes: byte_level(registry, "cache", "Bytes of cached rollups"),
-            answer_seconds: timing(registry, "answer", "Time from a question to its answer"),
+            answer_seconds: timing(registry, "answer", "Query latency"),
         }
     }
 }
@@ -317,10 +326,10 @@ impl Collector for GaugeCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let figures = lock(&self.0).clone();
         let log_bytes = ConstGauge::new(figures.log_bytes);
-        let help = "Bytes of the entries in the write-ahead log";
+        let help = "Bytes of entries in the write-ahead log, for partitions of which this node has a replica";
         log_bytes.encode(encoder.encode_descriptor("log", help, Some(&Unit::Bytes), MetricType::Gauge)?)?;
         let disk_bytes = ConstGauge::new(figures.disk_bytes);
-        let help = "Size of all files of the node";
+        let help = "Size of all files in the data directory";
         disk_bytes.encode(encoder.encode_descriptor("disk", help, Some(&Unit::Bytes), MetricType::Gauge)?)?;
         let fsyncs = ConstCounter::new(figures.log_fsyncs);
         let help = "Fsyncs of the write-ahead log";
@@ -330,7 +339,7 @@ impl Collector for GaugeCollector {
         let unit = Some(&Unit::Seconds);
         fsync_seconds.encode(encoder.encode_descriptor("log_fsync", help, unit, MetricType::Counter)?)?;
         let append_retries = ConstCounter::new(figures.append_retries);
-        let help = "Appends tried again after an error or a timeout";
+        let help = "Appends retried after an error or a timeout";
         append_retries.encode(encoder.encode_descriptor(
             "ingest_append_retries",
             help,
@@ -351,17 +360,29 @@ type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionGa
 
 /// The gauges of each partition, with the label `partition`.
 const PARTITION_GAUGES: [PartitionGauge; 7] = [
-    ("partition_is_leader", None, "1 if this node leads the partition", |figures| {
-        f64::from(u8::from(figures.is_leader))
+    (
+        "partition_is_leader",
+        None,
+        "1 if this node leads the partition, otherwise 0. A leader that has lost its majority can still report 1",
+        |figures| f64::from(u8::from(figures.is_leader)),
+    ),
+    ("partition_term", None, "Raft term, which increases with each election", |figures| figures.term as f64),
+    ("partition_commit_offset", None, "Newest committed offset that this node knows", |figures| {
+        figures.commit_offset as f64
     }),
-    ("partition_term", None, "Raft term", |figures| figures.term as f64),
-    ("partition_commit_offset", None, "Newest committed offset", |figures| figures.commit_offset as f64),
-    ("partition_consumed_offset", None, "Newest offset in stored rollups", |figures| figures.consumed_offset as f64),
-    ("partition_lag_events", None, "Events not yet in stored rollups", |figures| figures.lag_events as f64),
-    ("partition_lag", Some(Unit::Seconds), "Age of the oldest event not yet in stored rollups", |figures| {
-        figures.lag_ms as f64 / 1e3
+    ("partition_consumed_offset", None, "Newest offset whose events are in this node's stored rollups", |figures| {
+        figures.consumed_offset as f64
     }),
-    ("partition_quarantined", None, "Quarantined entries", |figures| figures.quarantined as f64),
+    ("partition_lag_events", None, "Events that are in the log but not yet in stored rollups", |figures| {
+        figures.lag_events as f64
+    }),
+    (
+        "partition_lag",
+        Some(Unit::Seconds),
+        "Age of the oldest event that is in the log but not yet in stored rollups",
+        |figures| figures.lag_ms as f64 / 1e3,
+    ),
+    ("partition_quarantined", None, "Quarantined entries in the partition", |figures| figures.quarantined as f64),
 ];
 
 fn encode_labelled(family: &mut MetricEncoder<'_>, partition: u16, figure: f64) -> fmt::Result {
@@ -383,7 +404,7 @@ mod tests {
         metrics.board.show(Gauges { log_bytes: 99, partitions, ..Gauges::default() });
         let text = metrics.text(Exposition::OpenMetrics);
         for line in [
-            "# HELP hourmark_ingest_events_accepted Events made durable and counted.\n",
+            "# HELP hourmark_ingest_events_accepted Events stored durably and counted.\n",
             "hourmark_ingest_events_accepted_total 7\n",
             "hourmark_ingest_in_flight_bytes 12\n",
             "# UNIT hourmark_ingest_append_seconds seconds\n",
@@ -396,6 +417,54 @@ mod tests {
         }
         assert!(text.ends_with("# EOF\n"));
         assert_eq!(text, metrics.text(Exposition::OpenMetrics));
+    }
+
+    /// The headings of the table in the metrics reference, each with the second words of its metrics' names.
+    const SECTIONS: [(&str, &[&str]); 6] = [
+        ("Ingest", &["ingest"]),
+        ("Aggregation", &["aggregate"]),
+        ("Partitions", &["partition"]),
+        ("Storage", &["disk", "log", "store"]),
+        ("Queries", &["query"]),
+        ("Security", &["access"]),
+    ];
+
+    /// Converts the lines of one metric, starting after `# HELP `, to a row of the table.
+    fn table_row(metric: &str) -> String {
+        let mut lines = metric.lines();
+        let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
+        let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
+        let pairs = lines.next().unwrap().split(['{', '}']).nth(1).unwrap_or_default();
+        let labels: Vec<&str> = pairs.split(',').filter_map(|pair| Some(pair.split_once('=')?.0)).collect();
+        let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(", ")) };
+        format!("| `{name}{labels}` | {kind} | {}. |\n", help.trim_end_matches('.'))
+    }
+
+    #[test]
+    fn reference_table_equals_the_registry() {
+        const HEADER: &str = "| Metric | Type | Description |\n|---|---|---|\n";
+        let metrics = Metrics::new();
+        metrics.board.show(Gauges { partitions: [(0, PartitionGauges::default())].into(), ..Gauges::default() });
+        let text = metrics.text(Exposition::Prometheus);
+        let mut rows: Vec<String> = text.split("# HELP ").skip(1).map(table_row).collect();
+        let mut table = HEADER.to_owned();
+        for (heading, words) in SECTIONS {
+            table += &format!("| **{heading}** | | |\n");
+            for word in words {
+                let start = format!("| `hourmark_{word}_");
+                table.extend(rows.extract_if(.., |row| row.starts_with(&start)));
+            }
+        }
+        assert!(rows.is_empty(), "add these metrics to SECTIONS: {rows:?}");
+
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
+        let page = std::fs::read_to_string(&path).unwrap();
+        let expected = format!("{}{table}", page.split_once(HEADER).unwrap().0);
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::write(&path, expected).unwrap();
+        } else {
+            assert!(page == expected, "docs/reference/metrics.md is stale: run with UPDATE=1 to rewrite its table");
+        }
     }
 
     #[test]

@@ -46,7 +46,8 @@ impl RejectionCounts {
 
 impl Collector for RejectionCounts {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let help = "Lines refused, by reason and app; the app is empty where it is not known, or beyond 200 series";
+        let help = "Rejected lines by app and error code. The label app_id is empty if the app is unknown, or once \
+                    200 series name an app";
         let mut family = encoder.encode_descriptor("rejections", help, None, MetricType::Counter)?;
         for ((app, reason), count) in &lock(&self.0).by_app_and_reason {
             let labels = [("app_id", app.as_str()), ("reason", reason.as_str())];

@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The app has no events in the hour or range.
-    #[error("the app has no events there")]
+    #[error("no events for this app in this time range")]
     NoEvents {
         /// Whether it has any in other hours.
         is_known: bool,
@@ -17,10 +17,10 @@ pub enum Error {
         as_of: Option<AsOf>,
     },
     /// The range has more hours with events than one summary may cover.
-    #[error("the range holds more than {0} hours with events")]
+    #[error("the time range has more than {0} hours with events")]
     TooManyHours(u64),
     /// A period of a scan begins or ends within an hour that has no quarters.
-    #[error("an hour of the range has no quarters")]
+    #[error("an hour in this time range has no 15-minute windows")]
     Undivided,
     /// A parameter does not fit the windows that the question is answered in.
     #[error(transparent)]
@@ -29,7 +29,7 @@ pub enum Error {
     #[error(transparent)]
     Promql(#[from] PromqlError),
     /// The query did not finish within this time.
-    #[error("this takes more than {} s: ask for fewer apps or a shorter range", .0.as_secs())]
+    #[error("the query timed out after {} s: select fewer apps or a shorter time range", .0.as_secs())]
     TimedOut(Duration),
     /// Temporary: the same question may be answered later.
     #[error("{0}")]
@@ -44,8 +44,8 @@ impl From<ReadError> for Error {
         match error {
             ReadError::Failed(reason) => Error::Failed(reason),
             ReadError::NoReplica => {
-                let advice = "ask another node, or with the default consistency";
-                Error::Unavailable(format!("this node holds no replica of the partition; {advice}"))
+                let advice = "query another node, or use the default consistency";
+                Error::Unavailable(format!("this node has no replica of the partition: {advice}"))
             }
             other => Error::Unavailable(other.to_string()),
         }

@@ -310,7 +310,8 @@ impl Query {
             return Ok(());
         }
         Err(Error::Unavailable(format!(
-            "this node's replica of partition {partition} does not hold offset {offset} yet; ask again or another node"
+            "this node's replica of partition {partition} has not reached offset {offset} yet: retry, or query \
+             another node"
         )))
     }
 
@@ -363,7 +364,7 @@ impl Query {
                     Arc::clone(stored)
                 }
                 (None, None) => {
-                    return Err(Error::Failed("the leader left out a rollup that is not held here".to_owned()));
+                    return Err(Error::Failed("the leader omitted a rollup that this node has not cached".to_owned()));
                 }
             };
             page.rows.push(HourRow { hour: row.hour, version: row.version, stored });
@@ -438,7 +439,7 @@ impl Query {
             };
             if Instant::now() + RETRY_PAUSE >= deadline {
                 return Err(Error::Unavailable(format!(
-                    "the leader of partition {partition} does not answer: {reason}"
+                    "the leader of partition {partition} is not responding: {reason}"
                 )));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -454,5 +455,5 @@ pub(crate) fn mismatch(answer: &LeaderResponse) -> Error {
         LeaderResponse::Progress(_) => "progress",
         LeaderResponse::Scan(_) => "a scan",
     };
-    Error::Failed(format!("the leader answered another question, with {kind}"))
+    Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

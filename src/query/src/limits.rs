@@ -29,7 +29,7 @@ impl RangeLimit {
         };
         match timeout_at(deadline, semaphore.acquire()).await {
             Ok(Ok(permit)) => Ok(permit),
-            _ => Err(Error::Unavailable("this node works on as many large questions as it can".to_owned())),
+            _ => Err(Error::Unavailable("this node is running too many large queries: retry later".to_owned())),
         }
     }
 }
@@ -70,9 +70,9 @@ impl UnreadLimit {
         let bytes = u32::try_from(body.len()).unwrap_or(u32::MAX);
         match Arc::clone(&self.bytes).try_acquire_many_owned(bytes) {
             Ok(permit) => Ok(Bytes::from_owner(CountedBody { body, _permit: permit })),
-            Err(_) => {
-                Err(Error::Unavailable("as many large answers as this node may hold are not read yet".to_owned()))
-            }
+            Err(_) => Err(Error::Unavailable(
+                "this node has too many large responses that clients have not read yet: retry later".to_owned(),
+            )),
         }
     }
 }

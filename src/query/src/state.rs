@@ -17,15 +17,15 @@ pub struct HourRow {
     pub stored: Arc<StoredRollup>,
 }
 
-/// Whether an hour's numbers may still change.
+/// Whether more events are expected for an hour (`open`), are not expected (`sealed`), or arrived late (`amended`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum HourState {
     /// The watermark has not reached the hour's end plus the allowed lateness: more events are expected.
     Open,
-    /// The watermark has reached it, and no event has come since.
+    /// The allowed lateness has passed, and no event has arrived since.
     Sealed,
-    /// Late events came after the hour was sealed, and are included.
+    /// Late events arrived after the hour was sealed, and are included.
     Amended,
 }
 

@@ -10,3 +10,5 @@ pub mod dashboard;
 pub mod http;
 pub mod ingest;
 pub mod query;
+#[cfg(test)]
+mod tests;

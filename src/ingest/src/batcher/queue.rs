@@ -232,7 +232,7 @@ impl Queue {
         if !rejected.is_empty() {
             admission.mark_shed(now);
         }
-        let reason = "it does not answer, and as much as may wait on this node does";
+        let reason = "the leader is not responding, and this node's write queue is full";
         for waiter in rejected {
             waiter.tell(Err(AppendError::Unavailable(reason.to_owned())));
         }

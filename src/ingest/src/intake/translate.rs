@@ -123,7 +123,8 @@ impl Intake {
             // The readers are for bytes of any kind. If one fails all the same, that must cost one request and not the node.
             let translated =
                 std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| intake.translate_now(sent, permit)));
-            translated.unwrap_or_else(|_| Err(Error::Unread("its reader has failed, which is a bug".to_owned())))
+            translated
+                .unwrap_or_else(|_| Err(Error::Unread("the parser failed, which is a bug in Hourmark".to_owned())))
         };
         Box::pin(self.shared.environment.tasks.in_turn(translate)).await
     }
@@ -259,21 +260,23 @@ impl Sent {
         let planned = match self.declared {
             Declared::Format(Format::Batch) => {
                 return Err(Error::Unread(
-                    "it is a batch, which has no fields to name: send it without a mapping".to_owned(),
+                    "field parameters do not apply to a binary batch: send the batch without them".to_owned(),
                 ));
             }
             _ if text.starts_with(PARQUET_MAGIC) && text.ends_with(PARQUET_MAGIC) => {
                 // Its library allocates what a file claims to hold, which no budget here could limit.
                 return Err(Error::Unsupported(
-                    "it is Parquet, which nodes do not read: `hourmark send FILE` does".to_owned(),
+                    "the HTTP API does not accept Parquet: import the file with `hourmark send FILE`".to_owned(),
                 ));
             }
             Declared::Table if text.starts_with(b"{\"") => {
-                return Err(Error::Unsupported("it is JSON, but its Content-Type says that it is a table".to_owned()));
+                return Err(Error::Unsupported(
+                    "the content is JSON, but the Content-Type declares a table".to_owned(),
+                ));
             }
             Declared::Form if !text.contains(&b'\n') && !matches!(text.first(), None | Some(b'{' | b'[' | b'<')) => {
-                let why =
-                    "it has no line ends. `curl --data` takes them out: use `--data-binary`, or give a Content-Type";
+                let why = "it has no line breaks. `curl --data` removes them: use `--data-binary`, or set a \
+                           Content-Type";
                 return Err(Error::Unread(why.to_owned()));
             }
             Declared::Format(Format::Lines) => recognise_lines(&self.bytes, true, mapping),
@@ -291,7 +294,8 @@ impl Sent {
         match recognise(&self.bytes, true, &Mapping { voice: OptionStyle::Parameters, ..Mapping::default() }) {
             Ok(other) => other.describe().filter(|_| other.has_event).map(|what| {
                 format!(
-                    "the body is judged line by line, as its Content-Type says. Without one it would be read as {what}"
+                    "the body was parsed as the native format because of its Content-Type. Without that header, it \
+                     would be read as {what}"
                 )
             }),
             Err(unread) => Some(unread.message),

@@ -148,7 +148,7 @@ impl<'r, K: Ord + Clone, V: Clone> Reader<'r, K, V> {
 
     fn share(&mut self, value: &V) {
         if !self.sharing.is_empty() {
-            tracing::debug!(others = self.sharing.len(), "a read answers others, too");
+            tracing::debug!(others = self.sharing.len(), "concurrent queries share one read");
             history::record(Observation::ReadShared);
         }
         for caller in self.sharing.drain(..) {

@@ -38,9 +38,9 @@ impl Steps {
     pub fn range(start: i64, end: i64, step: i64) -> Result<Steps, PromqlError> {
         match () {
             () if end < start => bad("end must not be before start"),
-            () if step <= 0 => bad("step must be a millisecond or more"),
+            () if step <= 0 => bad("step must be at least one millisecond"),
             () if (end - start) / step > STEPS_MAX => {
-                bad(format!("a range has at most {STEPS_MAX} steps: ask with a longer step"))
+                bad(format!("the time range has more than {STEPS_MAX} steps: use a longer step"))
             }
             () => Ok(Steps { start, end, step }),
         }
@@ -68,7 +68,7 @@ impl Columns {
     /// A column for each window of a range, whose sample has the time at which the window begins.
     fn of_windows(mut self, read: &Read, range_ms: i64) -> Result<Columns, PromqlError> {
         if read.moment != Moment::Step {
-            return bad("@ is not supported on a range that stands alone: give the parameter time");
+            return bad("@ is not supported on a top-level range selector: use the time parameter instead");
         }
         let (last, count) = (self.last(read, self.asked.start), self.count(range_ms));
         if count > PERIODS_MAX as i64 {
@@ -108,7 +108,7 @@ impl Columns {
         let text = |ms: i64| display_duration(&Duration::from_millis(ms.unsigned_abs()));
         ranges.filter(|range_ms| range_ms % self.window_ms() != 0).map(move |range_ms| {
             let (written, read) = (text(range_ms), text(self.count(range_ms) * self.window_ms()));
-            format!("windows are {} long, so [{written}] was read as [{read}]", self.window)
+            format!("[{written}] was rounded to [{read}], because the resolution is {}", self.window)
         })
     }
 
@@ -142,7 +142,7 @@ impl Columns {
 
 fn too_many_windows() -> PromqlError {
     PromqlError::Execution(format!(
-        "a selector tells at most {PERIODS_MAX} windows apart: ask for a shorter range or a longer step, or merge \
-         windows with sum_over_time"
+        "a selector can read at most {PERIODS_MAX} separate windows: use a shorter time range or a longer step, or \
+         merge windows with sum_over_time"
     ))
 }

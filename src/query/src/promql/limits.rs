@@ -49,8 +49,8 @@ pub fn bad<T>(why: impl Into<String>) -> Result<T, PromqlError> {
 /// Refuses a query that takes more than `limit` of `what`.
 pub fn too_much(limit: usize, what: &str) -> PromqlError {
     PromqlError::Execution(format!(
-        "this takes more than {limit} {what}: select fewer apps by app_id, put topk(10, ...) right around the selector, \
-         or ask for a shorter range or a longer step"
+        "the query exceeds the limit of {limit} {what}: select fewer apps with app_id, wrap the selector directly in \
+         topk(10, ...), or use a shorter time range or a longer step"
     ))
 }
 
@@ -81,6 +81,6 @@ impl Budget {
     /// Counts samples that are about to be looked at.
     pub fn work(&mut self, samples: usize) -> Result<(), PromqlError> {
         self.work += samples;
-        if self.work > WORK_MAX { Err(too_much(WORK_MAX, "steps of computing")) } else { Ok(()) }
+        if self.work > WORK_MAX { Err(too_much(WORK_MAX, "evaluation steps")) } else { Ok(()) }
     }
 }

@@ -58,7 +58,7 @@ impl Lowering {
             Expr::Call(call) => self.call(call),
             Expr::Subquery(_) => bad(NO_SUBQUERIES),
             Expr::StringLiteral(_) | Expr::MatrixSelector(_) | Expr::Extension(_) => {
-                bad("only numbers and series can be computed: write a selector such as hourmark_responses")
+                bad("expected a scalar or an instant vector: use a selector such as hourmark_responses")
             }
         }
     }
@@ -67,7 +67,7 @@ impl Lowering {
     fn number(&mut self, tree: &Expr) -> Result<f64, PromqlError> {
         match self.node(tree)? {
             Node::Number(number) => Ok(number),
-            _ => bad(format!("{tree} has to be a constant here: write a number")),
+            _ => bad(format!("{tree} must be a constant here: use a number")),
         }
     }
 
@@ -76,13 +76,13 @@ impl Lowering {
         match selector.name() {
             Some(DISTRIBUTION) => {
                 return bad(format!(
-                    "{DISTRIBUTION} has no samples of its own: write histogram_quantile(0.99, {DISTRIBUTION}), or \
+                    "{DISTRIBUTION} cannot be queried directly: use histogram_quantile(0.99, {DISTRIBUTION}) or \
                      hourmark_response_time_quantile_seconds"
                 ));
             }
             Some(name) if METRICS.iter().all(|metric| metric.name != name) => {
                 let all = METRICS.each_ref().map(|metric| metric.name).join(", ");
-                self.warnings.push(format!("there is no metric {name}, only {all}"));
+                self.warnings.push(format!("unknown metric {name}; the available metrics are {all}"));
             }
             _ => {}
         }
@@ -93,7 +93,7 @@ impl Lowering {
     /// Adds a read, and returns its place.
     fn read(&mut self, written: &VectorSelector, selector: Selector, kinds: Vec<Kind>) -> Result<usize, PromqlError> {
         if self.reads.len() == SELECTORS_MAX {
-            return bad(format!("a query has at most {SELECTORS_MAX} selectors: split it"));
+            return bad(format!("the query has more than {SELECTORS_MAX} selectors: split it into several queries"));
         }
         let offset_ms = match written.offset {
             None => 0,
@@ -114,7 +114,7 @@ impl Lowering {
     fn binary(&mut self, BinaryExpr { op, lhs, rhs, modifier }: &BinaryExpr) -> Result<Node, PromqlError> {
         let BinModifier { card, matching, return_bool, fill_values } = modifier.clone().unwrap_or_default();
         if fill_values.lhs.or(fill_values.rhs).is_some() {
-            return bad("fill is not supported: write (a or b * 0) + b");
+            return bad("fill is not supported: use (a or b * 0) + b");
         }
         let (left, right) = (self.node(lhs)?, self.node(rhs)?);
         let (on, kept) = match &matching {
@@ -157,7 +157,7 @@ impl Lowering {
             ("bottomk", Some(count), _) => Outcome::First(self.number(count)? as usize, Order::Ascending),
             ("quantile", Some(quantile), _) => Outcome::Reduced(Reduce::Quantile(self.number(quantile)?)),
             (_, _, Some(reduce)) => Outcome::Reduced(reduce),
-            _ => return bad(format!("{name} is not supported: write topk, bottomk or count")),
+            _ => return bad(format!("{name} is not supported: use topk, bottomk or count")),
         };
         let (aggregation, within) = (Aggregation { by, outcome }, self.node(expr)?);
         if by.has(APP) {
@@ -206,7 +206,9 @@ impl Lowering {
             Statistic::Apdex(ns) => format!("({} + {}) / 2", share(ns), share(ns.saturating_mul(4))),
             Statistic::Average | Statistic::Count | Statistic::Sum => format!("histogram_avg({merged})"),
         };
-        bad(format!("a sum or an average of these figures is not the figure of all their events: write {instead}"))
+        bad(format!(
+            "summing or averaging this statistic does not give the statistic of the combined events: use {instead}"
+        ))
     }
 }
 
@@ -248,5 +250,5 @@ fn is_scalar(tree: &Expr) -> bool {
 
 fn ms(duration: Duration) -> Result<i64, PromqlError> {
     let ms = i64::try_from(duration.as_millis()).ok().filter(|ms| *ms <= TIME_MS_MAX);
-    ms.map_or_else(|| bad("a time or a duration is too large: times are in seconds since 1970"), Ok)
+    ms.map_or_else(|| bad("a time or duration is too large: times must be in seconds since the Unix epoch"), Ok)
 }

@@ -133,8 +133,8 @@ fn partners<'a>(
 
 fn ambiguous(labels: &Labels) -> PromqlError {
     PromqlError::Execution(format!(
-        "several series match for {}: select one quantile or limit, or let the side that has several be the one of \
-         group_left or group_right",
+        "multiple series match {}: select one quantile or limit, or use group_left or group_right for the side that \
+         has multiple series",
         labels.json()
     ))
 }

@@ -21,7 +21,7 @@ impl Shape {
     pub fn check(self, plan: &Plan) -> Result<(), PromqlError> {
         match (self, plan.yields) {
             (Shape::Range, ResultType::Windows(_)) => {
-                bad("a graph takes no selector with a range: leave out the brackets")
+                bad("a range query cannot return a range vector: remove the range in brackets")
             }
             _ => Ok(()),
         }
@@ -58,7 +58,7 @@ pub fn render(
             _ => format!(r#"{{"metric":{},"values":[[{samples}]]}}"#, one.labels.json()),
         };
         if body.len() > RESPONSE_BYTES_MAX {
-            return Err(too_much(RESPONSE_BYTES_MAX >> 20, "MiB to answer"));
+            return Err(too_much(RESPONSE_BYTES_MAX >> 20, "MiB per response"));
         }
     }
     body += "]}";
@@ -77,7 +77,7 @@ fn joined(series: Vec<Series>) -> Result<Vec<Series>, PromqlError> {
             if value.is_some_and(|value| joined.replace(value).is_some()) {
                 let labels = labels.json();
                 return Err(PromqlError::Execution(format!(
-                    "several series have the labels {labels}: select one metric"
+                    "multiple series have the labels {labels}: select one metric"
                 )));
             }
         }

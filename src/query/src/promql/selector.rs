@@ -26,7 +26,7 @@ impl Selector {
     pub fn parse(text: &str) -> Result<Selector, PromqlError> {
         match syntax::parse(text)? {
             Expr::VectorSelector(selector) => Selector::of(&selector),
-            _ => bad("match[] takes a selector, such as hourmark_responses{app_id=\"checkout\"}"),
+            _ => bad("match[] must be a selector, such as hourmark_responses{app_id=\"checkout\"}"),
         }
     }
 
@@ -37,7 +37,7 @@ impl Selector {
 
     pub(super) fn of(selector: &VectorSelector) -> Result<Selector, PromqlError> {
         if !selector.matchers.or_matchers.is_empty() {
-            return bad("`or` cannot stand within braces: write it between two selectors");
+            return bad("`or` is not supported inside braces: use it between two selectors");
         }
         let name = selector.name.iter().map(|name| Matcher::new(MatchOp::Equal, NAME, name));
         let (apps, others) = name.chain(selector.matchers.matchers.clone()).partition(|matcher| matcher.name == APP);
@@ -97,8 +97,12 @@ impl Selector {
         for Matcher { op, value, .. } in self.others.iter().filter(|matcher| matcher.name == label) {
             match op {
                 MatchOp::Equal if self.name() == Some(metric.name) && metric.kind(value).is_none() => {
-                    let right = if label == QUANTILE { "0 to 1, such as \"0.99\"" } else { "seconds, such as \"0.3\"" };
-                    return bad(format!("{label}={value:?} is no {label}: write {right}"));
+                    let right = if label == QUANTILE {
+                        "a number from 0 to 1, such as \"0.99\""
+                    } else {
+                        "seconds, such as \"0.3\""
+                    };
+                    return bad(format!("{label}={value:?} is not a valid {label}: use {right}"));
                 }
                 MatchOp::Equal => drop(values.insert(value.clone())),
                 MatchOp::Re(_) => values.extend(value.replace(['(', ')', '\\'], "").split('|').map(str::to_owned)),
@@ -106,7 +110,7 @@ impl Selector {
             }
         }
         if values.len() > CHOICES_MAX + metric.usual().len() {
-            return bad(format!("a selector takes at most {CHOICES_MAX} values of {label}"));
+            return bad(format!("a selector can have at most {CHOICES_MAX} values of {label}"));
         }
         Ok(values)
     }

@@ -13,14 +13,14 @@ const DURATION_DIGITS_MAX: usize = 9;
 pub fn parse(text: &str) -> Result<Expr, PromqlError> {
     check(text)?;
     let parsed = std::panic::catch_unwind(|| promql_parser::parser::parse(text));
-    parsed.unwrap_or_else(|_| Err("it cannot be read".to_owned())).or_else(|why| bad(format!("parse error: {why}")))
+    parsed.unwrap_or_else(|_| Err("invalid query".to_owned())).or_else(|why| bad(format!("parse error: {why}")))
 }
 
 /// Refuses what the parser must not see.
 pub fn check(text: &str) -> Result<(), PromqlError> {
     if text.len() > QUERY_BYTES_MAX {
         return bad(format!(
-            "a query has at most {QUERY_BYTES_MAX} bytes: select apps by a prefix, app_id=~\"shop-.*\""
+            "the query is longer than {QUERY_BYTES_MAX} bytes: select apps by prefix, as in app_id=~\"shop-.*\""
         ));
     }
     let code = without_texts(text).to_ascii_lowercase();
@@ -30,14 +30,18 @@ pub fn check(text: &str) -> Result<(), PromqlError> {
         + code.matches("==").count()
         + code.matches("!=").count();
     if operators > OPERATORS_MAX {
-        return bad(format!("a query has at most {OPERATORS_MAX} operators and parentheses: split it"));
+        return bad(format!(
+            "the query has more than {OPERATORS_MAX} operators and parentheses: split it into several queries"
+        ));
     }
     if code.matches('~').count() > SELECTORS_MAX {
-        return bad(format!("a query has at most {SELECTORS_MAX} regular expressions: split it"));
+        return bad(format!(
+            "the query has more than {SELECTORS_MAX} regular expressions: split it into several queries"
+        ));
     }
     let mut durations = code.match_indices(['[', ':']).chain(code.match_indices("offset"));
     match durations.any(|(place, before)| is_too_long(&code[place + before.len()..])) {
-        true => bad("a duration is too long, or no plain one: write it like 90m or 30d"),
+        true => bad("a duration is too long or has an unsupported format: use a duration such as 90m or 30d"),
         false => Ok(()),
     }
 }

@@ -69,12 +69,12 @@ fn what_is_not_supported_says_what_to_write() {
         (r#"hourmark_response_time_quantile_seconds{quantile="99"}"#, "0 to 1"),
         (r#"hourmark_apdex_ratio{limit="300ms"}"#, "seconds"),
         ("max_over_time((x > 1)[1d:1h])", "put the range on the selector"),
-        ("topk(scalar(x), x)", "write a number"),
-        ("clamp_max(x, time())", "write a number"),
+        ("topk(scalar(x), x)", "use a number"),
+        ("clamp_max(x, time())", "use a number"),
         (r#"label_replace(x, "a", "b", "c", "d")"#, "legend"),
         (r#"count_values("a", x)"#, "count"),
         (r#"x{a="1" or a="2"}"#, "between two selectors"),
-        ("sin(x)", "these are: abs"),
+        ("sin(x)", "the supported functions are abs"),
     ] {
         assert!(refusal(query).contains(instead), "{query}: {}", refusal(query));
     }

@@ -195,7 +195,9 @@ impl LedPartitions {
                 return Ok((stored, open));
             }
             if Instant::now() + REREAD_PAUSE >= deadline {
-                return Err(ReadError::Unavailable("checkpoints came between the reads until the deadline".to_owned()));
+                return Err(ReadError::Unavailable(
+                    "checkpoints kept interrupting the read until the deadline".to_owned(),
+                ));
             }
             tokio::time::sleep(REREAD_PAUSE).await;
         }

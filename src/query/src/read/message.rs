@@ -201,7 +201,7 @@ impl From<WireError> for ReadError {
 
 /// The bytes are no message of a known version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a {0} of a version this build knows")]
+#[error("cannot decode the {0}: it is corrupt or has an unsupported version")]
 pub struct Unreadable(&'static str);
 
 impl Request {
@@ -223,7 +223,7 @@ pub fn encode_response(response: &Result<LeaderResponse, ReadError>) -> Bytes {
 
 /// Decodes a leader's response.
 pub fn decode_response(bytes: &[u8]) -> Result<Result<LeaderResponse, ReadError>, Unreadable> {
-    let response: Result<LeaderResponse, WireError> = decode(bytes).ok_or(Unreadable("read answer"))?;
+    let response: Result<LeaderResponse, WireError> = decode(bytes).ok_or(Unreadable("read response"))?;
     Ok(response.map_err(ReadError::from))
 }
 
@@ -320,14 +320,16 @@ mod tests {
     #[test]
     fn behind_is_sent_as_released_nodes_expect_it() {
         let behind = ReadError::behind(cluster_base::PartitionId(3), 7, std::time::Duration::from_secs(40));
-        let released = ReadError::Unavailable(
-            "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them; ask again then, or with \
-             consistency=local for what is stored so far"
-                .to_owned(),
+        let encoded = |text: &str| encode_response(&Err(ReadError::Unavailable(text.to_owned())));
+        let bytes = encoded(
+            "aggregation is behind: partition 3 needs about 40 s to aggregate 7 more events; retry then, or use \
+             consistency=local to query the data stored so far",
         );
-        let bytes = encode_response(&Err(released));
         assert_eq!(encode_response(&Err(behind.clone())), bytes);
         assert_eq!(decode_response(&bytes), Ok(Err(behind)));
+        // Only the start of the text identifies the error. Released nodes word the rest differently.
+        let released = "aggregation is behind: partition 3 has 7 events left, and needs about 40 s for them";
+        assert_eq!(decode_response(&encoded(released)), Ok(Err(ReadError::Behind(released.to_owned()))));
     }
 
     #[test]

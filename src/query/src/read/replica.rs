@@ -76,19 +76,19 @@ pub struct AppsPage {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the partition. The leader may be asked at once.
-    #[error("this node does not lead the partition")]
+    #[error("this node is not the partition's leader")]
     NotLeader,
     /// This node holds no replica of the partition.
-    #[error("this node holds no replica of the partition")]
+    #[error("this node has no replica of the partition")]
     NoReplica,
     /// There was no result before the deadline, for example because there is no quorum. A retry may succeed.
-    #[error("no answer in time: {0}")]
+    #[error("no result before the deadline: {0}")]
     Unavailable(String),
     /// The aggregation cannot catch up before the deadline, so a retry is useless. Create it with [`ReadError::behind`].
-    #[error("no answer in time: {0}")]
+    #[error("no result before the deadline: {0}")]
     Behind(String),
     /// The replica's store cannot be read.
-    #[error("the replica cannot be read: {0}")]
+    #[error("cannot read the replica: {0}")]
     Failed(String),
 }
 
@@ -99,8 +99,8 @@ impl ReadError {
     /// Reports that the leader needs about `time` to aggregate the `events` that are acknowledged but not in its stored rollups.
     pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
         ReadError::Behind(format!(
-            "{BEHIND_PREFIX}: partition {partition} has {events} events left, and needs about {} s for them; ask again then, or \
-             with consistency=local for what is stored so far",
+            "{BEHIND_PREFIX}: partition {partition} needs about {} s to aggregate {events} more events; retry then, \
+             or use consistency=local to query the data stored so far",
             time.as_secs().max(1)
         ))
     }

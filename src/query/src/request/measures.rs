@@ -32,82 +32,83 @@ pub struct Measures {
     sketch: SketchConfig,
 }
 
-/// The numbers of a rollup, and what else was asked of it.
+/// The statistics of a rollup, with the optional statistics that the query requested.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Measured {
     #[serde(flatten)]
     #[allow(missing_docs, reason = "a doc comment would change /openapi.json")]
     pub numbers: Numbers,
-    /// With `below`.
+    /// Present if the query has `below`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub below: Option<BelowResponse>,
-    /// With `apdex`.
+    /// Present if the query has `apdex`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub apdex: Option<ApdexResponse>,
-    /// With `slo`.
+    /// Present if the query has `slo`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub slo: Option<SloResponse>,
 }
 
-/// The events that took less than a limit. Only those within twice the relative accuracy of it are in doubt.
+/// The events that took less than a limit. Only events within twice the relative accuracy of the limit are uncertain.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = BelowAnswer)]
 pub struct BelowResponse {
-    /// The limit.
+    /// The limit, in milliseconds.
     #[schema(example = 300.0)]
     pub limit_ms: f64,
-    /// How many; exact if both bounds are equal.
+    /// The estimated number of events below the limit. It is exact if both bounds are equal.
     pub count: u64,
-    /// There are at least so many.
+    /// The lower bound of `count`.
     pub count_low: u64,
-    /// There are at most so many.
+    /// The upper bound of `count`.
     pub count_high: u64,
-    /// Their share of all events, 0 to 1.
+    /// The fraction of events below the limit, from 0 to 1.
     pub share: f64,
-    /// The true share is not below this.
+    /// The lower bound of `share`.
     pub share_low: f64,
-    /// The true share is not above this.
+    /// The upper bound of `share`.
     pub share_high: f64,
 }
 
-/// The share of events up to a target, plus half the share of the others up to four times as much.
+/// The Apdex score: the fraction of events up to the target, plus half the fraction between the target and four times
+/// the target.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = ApdexAnswer)]
 pub struct ApdexResponse {
-    /// The target.
+    /// The target, in milliseconds.
     #[schema(example = 300.0)]
     pub target_ms: f64,
-    /// 0 to 1.
+    /// The estimated score, from 0 to 1.
     pub value: f64,
-    /// The true value is not below this.
+    /// The lower bound of `value`.
     pub low: f64,
-    /// The true value is not above this.
+    /// The upper bound of `value`.
     pub high: f64,
 }
 
-/// How the share `below` stands to an objective.
+/// The status of a service level objective (SLO) for the fraction of events below the limit.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = SloAnswer)]
 pub struct SloResponse {
-    /// The share that should be below the limit.
+    /// The fraction of events that should be below the limit.
     #[schema(example = 0.999)]
     pub objective: f64,
-    /// Whether it is reached.
+    /// Whether the objective is met.
     pub state: SloState,
-    /// The error budget: how many of these events may be at the limit or above.
+    /// The error budget: the number of events that may be at or above the limit.
     pub budget: f64,
-    /// The share of the budget that is spent; above 1 if the objective is missed.
+    /// The fraction of the error budget that is spent. It is above 1 if the objective is missed.
     pub spent: f64,
-    /// The true share is not below this.
+    /// The lower bound of `spent`.
     pub spent_low: f64,
-    /// The true share is not above this.
+    /// The upper bound of `spent`.
     pub spent_high: f64,
 }
 
-/// `within_bounds`: the objective lies between the bounds of the share.
+/// Whether an objective is met. `within_bounds` means that the estimate is not precise enough to decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SloState {
@@ -119,40 +120,41 @@ pub enum SloState {
     WithinBounds,
 }
 
-/// The numbers of an earlier range, and how they have changed since.
+/// The statistics of an earlier time range, and the changes since then.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Comparison {
-    /// The earlier numbers.
+    /// The statistics of the earlier time range.
     pub before: Measured,
-    /// Of the count.
+    /// The change of the count.
     pub count: Change,
-    /// Of the average.
+    /// The change of the average.
     pub average: Change,
-    /// Of the median.
+    /// The change of the median.
     pub median: Change,
-    /// Of each quantile that was asked for, in that order.
+    /// The change of each quantile, in the requested order.
     pub quantiles: Vec<Change>,
-    /// Of the share `below`.
+    /// The change of the fraction of events below the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub below: Option<Change>,
-    /// Of the Apdex.
+    /// The change of the Apdex score.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub apdex: Option<Change>,
 }
 
-/// How a figure has changed.
+/// The change of one statistic.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Change {
-    /// The figure divided by the earlier one; null if that was zero.
+    /// The current value divided by the earlier value, or null if the earlier value was zero.
     #[schema(example = 1.25)]
     pub ratio: Option<f64>,
-    /// Whether the difference is larger than the bounds of both estimates. It says nothing of chance: few events vary a lot.
+    /// Whether the difference exceeds the error bounds of both estimates. This is not a test of statistical
+    /// significance: with few events, values vary a lot by chance.
     pub direction: Direction,
 }
 
-/// `within_bounds`: the true figures may be equal.
+/// The direction of a change. `within_bounds` means that the true values may be equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
@@ -170,7 +172,7 @@ impl Measures {
         if text.slo.is_some() && text.below.is_none() {
             return Err(InvalidParameter::new(
                 "slo",
-                "needs `below`, the limit that this share of events should be below",
+                "requires `below`, which sets the response time limit of the objective",
             ));
         }
         Ok(Measures {
@@ -196,9 +198,10 @@ impl Measures {
             "apdex" => self.apdex.map(|target| Statistic::Apdex(target.0)),
             _ => quantile(name.strip_prefix('p').and_then(percent)),
         };
-        let names =
-            "count, sum, average, min, max, median, a percentile such as p99, or below or apdex with that parameter";
-        figure.ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not {names}")))
+        let names = "count, sum, average, min, max, median or a percentile such as p99; below and apdex also work if \
+                     the parameter of the same name is set";
+        figure
+            .ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not a known statistic: use {names}")))
     }
 
     /// Measures a rollup that is not empty.
@@ -283,7 +286,7 @@ fn limit(name: &'static str, text: &str) -> Result<ResponseTime, InvalidParamete
 fn objective(text: &str) -> Result<f64, InvalidParameter> {
     let share = text.parse().ok().filter(|share| *share <= 1.0).or_else(|| percent(text.trim_end_matches('%')));
     let refusal =
-        || InvalidParameter::new("slo", format!("{text:?} is not a share such as 0.999 or 99.9, below 100 %"));
+        || InvalidParameter::new("slo", format!("{text:?} is not an objective below 100%, such as 0.999 or 99.9"));
     share.filter(|share| *share > 0.0 && *share <= 0.999_999_999).ok_or_else(refusal)
 }
 

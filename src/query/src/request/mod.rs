@@ -30,22 +30,24 @@ const _: () = assert!(QUANTILES_MAX == 32);
 const _: () = assert!(HOURS_MAX == 10_000 && HOURS_DEFAULT == 1_000);
 const _: () = assert!(APPS_MAX == 1_000 && APPS_DEFAULT == 1_000);
 
-/// The parameters of a question for one hour.
+/// The parameters of a query for one hour.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct HourParameters {
-    /// The app, where the path does not name it.
+    /// The app, if it is not in the path.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// `linearizable` (default): the answer includes every event acknowledged before the question. `local`: what the asked node's
-    /// replica has, at once, even without a majority; `as_of` says how current that is.
+    /// With `linearizable` (default), the result includes every event that was acknowledged before the query. With
+    /// `local`, the node responds immediately from its own replica, even without a majority, and `as_of` reports how
+    /// current the result is.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
@@ -54,21 +56,22 @@ pub struct HourParameters {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct HoursParameters {
-    /// The app, where the path does not name it.
+    /// The app, if it is not in the path.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Hours of a page; as CSV 10000 by default.
+    /// The maximum number of hours per page. For CSV, the default is 10000.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 10_000, default = 1000)]
     pub limit: Option<String>,
-    /// The `next` of the previous page.
+    /// The value of `next` from the previous page.
     pub cursor: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
@@ -77,50 +80,54 @@ pub struct HoursParameters {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct SummaryParameters {
-    /// The app, where the path does not name it.
+    /// The app, if it is not in the path.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Count the events that took less than so many ms.
+    /// Count the events that took less than this number of milliseconds.
     #[param(example = "300")]
     pub below: Option<String>,
-    /// Give the Apdex for a target of so many ms.
+    /// Compute the Apdex score for this target, in milliseconds.
     #[param(example = "300")]
     pub apdex: Option<String>,
-    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
+    /// faster than `below`.
     pub slo: Option<String>,
-    /// Compare with the same range an `hour`, a `day` or a `week` before.
+    /// Compare with the same time range one `hour`, `day` or `week` earlier.
     #[param(pattern = "^(hour|day|week)$")]
     pub compare: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
-/// The parameters of a question for a page of apps.
+/// The parameters of a query for a page of apps.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct AppsParameters {
-    /// Only apps whose names begin with this.
+    /// Filter apps by name prefix.
     pub prefix: Option<String>,
-    /// Apps of a page.
+    /// The maximum number of apps per page.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 1000)]
     pub limit: Option<String>,
-    /// The `next` of the previous page.
+    /// The value of `next` from the previous page.
     pub cursor: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
-/// Which events an answer includes: all that were acknowledged before the question, or those that the asked node has stored.
+/// The read consistency. A `linearizable` result includes all events that were acknowledged before the query. A `local`
+/// result includes the events that the queried node has stored.
 #[derive(utoipa::ToSchema)]
 #[schema(as = Consistency, rename_all = "snake_case")]
 #[allow(dead_code, reason = "only its schema is used")]
@@ -152,7 +159,7 @@ impl Consistency {
             None | Some("linearizable") => Ok(Consistency::Linearizable),
             Some("local") => Ok(Consistency::Local(token)),
             Some(other) => {
-                Err(InvalidParameter::new("consistency", format!("{other:?} is neither linearizable nor local")))
+                Err(InvalidParameter::new("consistency", format!("must be linearizable or local, not {other:?}")))
             }
         }
     }
@@ -198,7 +205,7 @@ pub fn parse_quantiles(text: Option<&str>) -> Result<Vec<Quantile>, InvalidParam
         number.ok_or_else(|| InvalidParameter::new("q", format!("{part:?} is not a number from 0 to 1")))
     };
     if text.split(',').count() > QUANTILES_MAX {
-        return Err(InvalidParameter::new("q", format!("more than {QUANTILES_MAX} quantiles")));
+        return Err(InvalidParameter::new("q", format!("must have at most {QUANTILES_MAX} quantiles")));
     }
     text.split(',').map(quantile).collect()
 }
@@ -217,7 +224,8 @@ pub(crate) fn hour_cursor(hour: Hour) -> String {
 
 /// Reads a cursor that a page of hours returned as `next`.
 pub fn parse_hour_cursor(text: &str) -> Result<Hour, InvalidParameter> {
-    Hour::parse(text).ok_or_else(|| InvalidParameter::new("cursor", "not the next of a page before"))
+    Hour::parse(text)
+        .ok_or_else(|| InvalidParameter::new("cursor", "must be the value of `next` from the previous page"))
 }
 
 /// The cursor of a page that begins after `app`: its bytes in hexadecimal, which need no escapes in a URL.
@@ -227,7 +235,7 @@ pub fn app_cursor(app: &AppId) -> String {
 
 /// Reads a cursor that [`app_cursor`] made.
 pub fn parse_app_cursor(text: &str) -> Result<String, InvalidParameter> {
-    let refusal = || InvalidParameter::new("cursor", "not the next of a page before");
+    let refusal = || InvalidParameter::new("cursor", "must be the value of `next` from the previous page");
     let digits = text.as_bytes().chunks(2).map(|pair| {
         let pair = std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2 && !pair.starts_with('+'));
         pair.and_then(|pair| u8::from_str_radix(pair, 16).ok())

@@ -20,17 +20,17 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Debug, Clone, Default, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct RangeParameters {
-    /// Windows that begin at this moment or later: RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`, `YYYY-MM-DDThh:mm`, `today`, `yesterday`,
-    /// `now` or `-1h`.
+    /// Windows that start at or after this time are included. Accepts RFC 3339, `YYYY-MM-DD`, `YYYY-MM-DDThh`,
+    /// `YYYY-MM-DDThh:mm`, `today`, `yesterday`, `now`, or a relative time such as `-1h`.
     #[param(example = "2026-11-22")]
     pub from: Option<String>,
-    /// Windows that begin before this moment.
+    /// Windows that start before this time are included.
     #[param(example = "2026-11-23T00")]
     pub to: Option<String>,
-    /// Instead of `from` and `to`: until now, from the window that was running so long ago.
+    /// A time range that ends now, rounded to whole windows. Use it instead of `from` and `to`.
     #[param(example = "24h")]
     pub last: Option<String>,
-    /// The time zone of dates, of times without one, and of days. Default `UTC`.
+    /// The time zone for dates, for times without an offset, and for day boundaries. Default: `UTC`.
     #[param(example = "Europe/Paris")]
     pub tz: Option<String>,
 }
@@ -65,25 +65,25 @@ pub enum Step {
     Month,
 }
 
-/// Says that the numbers are not of the range that was asked for, because that begins or ends within a window. Also there if only the days
-/// of a series do, or the range that is compared with.
+/// Reports that the time range was rounded, because it starts or ends inside a window. Also present if only the days of
+/// a series or the comparison range were rounded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Cut {
-    /// What was asked for, UTC.
+    /// The requested time range, in UTC.
     pub asked: Times,
-    /// What the numbers are of, UTC.
+    /// The time range that the result covers, in UTC.
     pub answered: Times,
-    /// The length of the windows. With `hourmark settings --window 15m` hours get quarters from then on.
+    /// The length of the windows. `hourmark settings --window 15m` enables 15-minute resolution for new data.
     pub window: Window,
 }
 
-/// A range of time.
+/// A time range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Times {
-    /// Its first moment.
+    /// The start of the range, inclusive.
     #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
     pub from: String,
-    /// The first moment after it.
+    /// The end of the range, exclusive.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
 }
@@ -106,7 +106,7 @@ impl TimeRange {
             TimeRange { from: None, to: None, is_relative: false, ends_now: false, follows: EventTime(0), zone, now };
         if let Some(last) = &parameters.last {
             if from.or(to).is_some() {
-                return Err(InvalidParameter::new("last", "stands for from and to: give either"));
+                return Err(InvalidParameter::new("last", "cannot be combined with `from` or `to`"));
             }
             let refusal =
                 || InvalidParameter::new("last", format!("{last:?} is not a duration such as 30m, 24h, 7d or 2w"));
@@ -117,7 +117,7 @@ impl TimeRange {
         range.is_relative = from.and_then(ago).is_some();
         range.ends_now = to == Some("now");
         if range.to.is_some() && range.to < range.from {
-            return Err(InvalidParameter::new("to", "lies before from"));
+            return Err(InvalidParameter::new("to", "must not be before `from`"));
         }
         Ok(range)
     }
@@ -143,12 +143,14 @@ impl TimeRange {
     pub fn with_earlier(self, compare: Option<&str>) -> Result<(Option<TimeRange>, TimeRange), InvalidParameter> {
         let (shift, hours) = match compare {
             None => return Ok((None, self)),
-            Some(_) if self.from.is_none() => return Err(InvalidParameter::new("compare", "needs `from` or `last`")),
+            Some(_) if self.from.is_none() => {
+                return Err(InvalidParameter::new("compare", "requires `from` or `last`"));
+            }
             Some("hour") => (1.hours(), 1),
             Some("day") => (1.days(), 24),
             Some("week") => (1.weeks(), 7 * 24),
             Some(other) => {
-                return Err(InvalidParameter::new("compare", format!("{other:?} is not hour, day or week")));
+                return Err(InvalidParameter::new("compare", format!("must be hour, day or week, not {other:?}")));
             }
         };
         let range = self.or_until_now();
@@ -203,7 +205,9 @@ impl TimeRange {
         let mut start = whole.start;
         while start < whole.end {
             if periods.len() == PERIODS_MAX {
-                let why = format!("makes more than {PERIODS_MAX} points: take a longer one, or a shorter range");
+                let why = format!(
+                    "the result would have more than {PERIODS_MAX} points: use a longer step or a shorter time range"
+                );
                 return Err(InvalidParameter::new("step", why));
             }
             let border = self.next_border(start.start(), step).unwrap_or_else(EventTime::end);
@@ -253,7 +257,8 @@ impl TimeRange {
             _ if let Some(shown) = without_zone(text) => self.local(shown).or(Some(EventTime::end())),
             _ => Hour::parse_border(text),
         };
-        let forms = "2026-11-22, 2026-11-22T20, 2026-11-22T20:30 or 2026-11-22T20:00:00Z from 1970 on, now, today, yesterday or -1h";
+        let forms = "2026-11-22, 2026-11-22T20, 2026-11-22T20:30, 2026-11-22T20:00:00Z, now, today, yesterday or -1h \
+                     (the year must be 1970 or later)";
         time.ok_or_else(|| InvalidParameter::new(name, format!("{text:?} is not a time such as {forms}")))
     }
 
@@ -279,13 +284,13 @@ impl Step {
             "15m" if window == Window::Quarter => Ok(Step::Quarter),
             "15m" => Err(InvalidParameter::new(
                 "step",
-                "this cluster keeps whole hours; see `hourmark settings --window 15m`",
+                "15-minute resolution is not enabled: enable it with `hourmark settings --window 15m`",
             )),
             "hour" => Ok(Step::Hour),
             "day" => Ok(Step::Day),
             "week" => Ok(Step::Week),
             "month" => Ok(Step::Month),
-            _ => Err(InvalidParameter::new("step", format!("{text:?} is not 15m, hour, day, week or month"))),
+            _ => Err(InvalidParameter::new("step", format!("must be 15m, hour, day, week or month, not {text:?}"))),
         }
     }
 }

@@ -10,9 +10,9 @@ use utoipa::ToSchema;
 pub struct AsOf {
     /// The partition.
     pub partition: u16,
-    /// The answer includes the partition's log up to and including this offset; null if nothing of it.
+    /// The result includes the partition's log up to and including this offset. Null if it includes no entry.
     pub offset: Option<u64>,
-    /// The answer includes all events that were acknowledged so many ms ago.
+    /// The result includes all events that were acknowledged at least this many milliseconds ago.
     pub age_ms: u64,
 }
 

@@ -20,25 +20,25 @@ use hourmark_model::format::AppHours;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The rollup of one app and hour.
+/// Returns the rollup of one app and hour.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = HourAnswer)]
 pub struct HourResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// When the hour begins, UTC.
+    /// The start of the hour, in UTC.
     #[schema(format = DateTime, example = "2026-11-22T20:00:00Z")]
     pub hour: String,
-    /// Whether the hour's numbers may still change.
+    /// Whether more events are expected for the hour, and whether late events have arrived.
     pub state: HourState,
-    /// Grows with each change of the stored rollup, also across an erasure.
+    /// Increases with each change of the stored rollup, even after the hour is erased.
     #[schema(example = 7)]
     pub revision: u64,
-    /// Its numbers.
+    /// The statistics of the hour.
     #[serde(flatten)]
     pub numbers: Numbers,
-    /// How far this node's replica is; only with `consistency=local`.
+    /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<AsOf>,
@@ -53,51 +53,51 @@ pub struct HoursResponse {
     pub app_id: String,
     /// Hours with events, oldest first.
     pub hours: Vec<HourResponse>,
-    /// The `cursor` of the next page, or null after the last.
+    /// The `cursor` for the next page, or null on the last page.
     #[schema(example = "2026-11-23T20")]
     pub next: Option<String>,
-    /// Only if the range begins or ends within a window.
+    /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
-    /// How far this node's replica is; only with `consistency=local`.
+    /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<AsOf>,
 }
 
-/// One rollup of a range of hours.
+/// The merged rollup of a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = SummaryAnswer)]
 pub struct SummaryResponse {
     /// The app.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// When the first window of the range begins, UTC.
+    /// The start of the first window in the range, in UTC.
     #[schema(format = DateTime, example = "2026-11-22T00:00:00Z")]
     pub from: String,
-    /// When the last window of the range ends, UTC.
+    /// The end of the last window in the range, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
-    /// How many hours of the range have events.
+    /// The number of hours in the range that have events.
     #[schema(example = 24)]
     pub hours: u64,
-    /// Their numbers.
+    /// The statistics of the range.
     #[serde(flatten)]
     pub measured: Measured,
-    /// With `compare`, if the earlier range has events.
+    /// Present if the query has `compare` and the earlier range has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The earlier range of `compare`, UTC.
+    /// The earlier time range that `compare` selected, in UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared: Option<Times>,
-    /// Only if the range begins or ends within a window.
+    /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
-    /// How far this node's replica is; only with `consistency=local`.
+    /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<AsOf>,
@@ -107,11 +107,11 @@ pub struct SummaryResponse {
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = AppsAnswer)]
 pub struct AppsResponse {
-    /// In the order of their names' bytes.
+    /// The apps, sorted by the bytes of their names.
     pub apps: Vec<AppResponse>,
-    /// The `cursor` of the next page, or null after the last.
+    /// The `cursor` for the next page, or null on the last page.
     pub next: Option<String>,
-    /// How far this node's replicas are; only with `consistency=local`.
+    /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<Vec<AsOf>>,
@@ -121,13 +121,13 @@ pub struct AppsResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = AppAnswer)]
 pub struct AppResponse {
-    /// Its name.
+    /// The app's name.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// When its first hour with events begins, UTC.
+    /// The start of the app's first hour with events, in UTC.
     #[schema(format = DateTime, example = "2026-11-22T20:00:00Z")]
     pub first_hour: String,
-    /// When its last hour with events begins, UTC.
+    /// The start of the app's last hour with events, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T08:00:00Z")]
     pub last_hour: String,
 }

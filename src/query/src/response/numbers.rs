@@ -5,50 +5,51 @@ use hourmark_model::domain::{Quantile, ResponseTime, Rollup, SketchConfig};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The numbers of a rollup, response times in milliseconds.
+/// The statistics of a rollup. Response times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Numbers {
-    /// How many events; exact.
+    /// The exact number of events.
     #[schema(example = 1234)]
     pub count: u64,
-    /// How many of them came after their hour was sealed; exact.
+    /// The exact number of events that arrived after their hour was sealed.
     pub late: u64,
     /// The exact sum divided by the exact count.
     #[schema(value_type = f64, example = 18.4)]
     pub average_ms: Milliseconds,
-    /// The smallest; exact.
+    /// The exact minimum.
     #[schema(value_type = f64, example = 0.9)]
     pub min_ms: Milliseconds,
-    /// The largest; exact.
+    /// The exact maximum.
     #[schema(value_type = f64, example = 812.003)]
     pub max_ms: Milliseconds,
-    /// The quantile 0.5.
+    /// The median, which is the 0.5 quantile.
     #[schema(value_type = f64, example = 12.75)]
     pub median_ms: Milliseconds,
-    /// The sum; exact.
+    /// The exact sum.
     #[schema(value_type = f64, example = 22705.6)]
     pub sum_ms: Milliseconds,
-    /// The quantiles asked for, in that order.
+    /// The quantiles, in the requested order.
     pub quantiles: Vec<QuantileResponse>,
-    /// How far a quantile may be from the true value, relative to it. With few events quantiles are exact.
+    /// The maximum relative error of a quantile. Quantiles of up to 64 events are exact.
     #[schema(example = 0.01)]
     pub relative_accuracy: f64,
 }
 
-/// One quantile: the value at rank `q * (count - 1)`, counted from 0 in sorted order, and interpolated between its neighbours.
+/// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
+/// values.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = QuantileAnswer)]
 pub struct QuantileResponse {
-    /// The quantile that was asked for.
+    /// The requested quantile.
     #[schema(minimum = 0, maximum = 1, example = 0.5)]
     pub q: f64,
     /// The estimate; exact if `low_ms` equals `high_ms`.
     #[schema(value_type = f64, example = 12.75)]
     pub value_ms: Milliseconds,
-    /// The true value is not below this.
+    /// The lower bound of the true value.
     #[schema(value_type = f64, example = 12.62)]
     pub low_ms: Milliseconds,
-    /// The true value is not above this.
+    /// The upper bound of the true value.
     #[schema(value_type = f64, example = 12.88)]
     pub high_ms: Milliseconds,
 }

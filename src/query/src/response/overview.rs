@@ -6,88 +6,88 @@ use crate::request::time_range::{Cut, Times};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The first apps in an order, and all of them merged.
+/// The top apps of a ranking, and the total of all selected apps.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = TopAnswer)]
 pub struct TopResponse {
-    /// The range that the numbers are of, UTC.
+    /// The time range that the result covers, in UTC.
     #[serde(flatten)]
     pub times: Times,
-    /// How many apps were ranked.
+    /// The number of apps that were ranked.
     pub app_count: u64,
-    /// The first of them.
+    /// The top apps, in ranking order.
     pub apps: Vec<TopApp>,
-    /// All selected apps as one, those below `count_min` too. Missing if none has events.
+    /// The merged statistics of all selected apps, including those below `count_min`. Absent if no app has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub total: Option<Measured>,
-    /// With `compare`: the change of `total`, if both ranges have events.
+    /// The change of `total`. Present if the query has `compare` and both ranges have events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// The earlier range of `compare`, UTC.
+    /// The earlier time range that `compare` selected, in UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared: Option<Times>,
-    /// With `curve`: the hours of the curves, UTC.
+    /// The time range that each app's `curve` covers, in UTC. Present if the query has `curve`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curves: Option<Times>,
-    /// Only if the range begins or ends within a window.
+    /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
-    /// How far this node's replicas are; only with `consistency=local`.
+    /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<Vec<AsOf>>,
 }
 
-/// An app's numbers in a range.
+/// The statistics of one app in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct TopApp {
-    /// Its name.
+    /// The app's name.
     #[schema(example = "checkout")]
     pub app_id: String,
-    /// Its numbers.
+    /// The app's statistics.
     #[serde(flatten)]
     pub measured: Measured,
-    /// With `compare`, if the earlier range has events.
+    /// Present if the query has `compare` and the earlier range has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub change: Option<Comparison>,
-    /// With `curve`: that figure for each of 24 hours, null for one without events.
+    /// The statistic that the `curve` parameter selected, for each of 24 hours. An hour without events is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curve: Option<Vec<Option<f64>>>,
 }
 
-/// An app, or several merged, step by step.
+/// A time series of one app, or of several apps merged.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = SeriesAnswer)]
 pub struct SeriesResponse {
-    /// The range that the points are of, UTC.
+    /// The time range that the result covers, in UTC.
     #[serde(flatten)]
     pub times: Times,
-    /// The steps that have events, oldest first.
+    /// One point for each step that has events, oldest first.
     pub points: Vec<Point>,
-    /// Only if the range begins or ends within a window.
+    /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cut: Option<Cut>,
-    /// How far this node's replicas are; only with `consistency=local`.
+    /// How current this node's replicas are. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<Vec<AsOf>>,
 }
 
-/// One step of a series.
+/// One point of a time series.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Point {
-    /// When it begins and ends, UTC.
+    /// The start and end of the step, in UTC.
     #[serde(flatten)]
     pub times: Times,
-    /// Its numbers.
+    /// The statistics of the step.
     #[serde(flatten)]
     pub measured: Measured,
 }

@@ -40,7 +40,7 @@ impl Query {
         let too_long = |_| {
             let seconds = SCAN_TIME_MAX.as_secs();
             Error::Unavailable(format!(
-                "this takes more than {seconds} s: ask for a shorter range, or for fewer apps by `prefix`"
+                "the query timed out after {seconds} s: use a shorter time range, or select fewer apps with `prefix`"
             ))
         };
         while let Some((page, at)) = timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
@@ -71,7 +71,8 @@ impl Query {
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(Error::Unavailable(
-                "not all nodes can answer this yet: update them, `hourmark status` shows which".to_owned(),
+                "some nodes are too old for this query: run `hourmark status` to find them, and upgrade them"
+                    .to_owned(),
             ));
         }
         let parts = apps.into_iter().flat_map(|apps| {

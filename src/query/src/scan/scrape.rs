@@ -25,12 +25,16 @@ impl Query {
             self.run_scan(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
         };
         let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
-        let up = |value| gauge("hourmark_apps_up", "Whether the figures of apps could be read.", value);
+        let up = |value| gauge("hourmark_apps_up", "1 if the statistics of apps could be read, otherwise 0.", value);
         let Ok(Ok((found, _))) = tokio::time::timeout(SCRAPE_TIMEOUT, self.in_windows(busiest)).await else {
             return up(0);
         };
         let left_out = found.app_count - found.apps.len() as u64;
-        let left_out = gauge("hourmark_apps_left_out", "Apps with events in the window beyond those shown.", left_out);
+        let left_out = gauge(
+            "hourmark_apps_left_out",
+            "Number of apps that have events in the window but are omitted from this scrape.",
+            left_out,
+        );
         let sketch = self.settings().sketch.clone();
         up(1) + &left_out + &self.tasks().in_turn(move || exposition(&found.apps, &sketch)).await
     }

@@ -59,7 +59,7 @@ impl Audit {
         let record = AuditRecord {
             id: gate.environment().entropy.next_u128(),
             at_ms: gate.environment().clock.now_ms(),
-            who: account.map_or("anybody".to_owned(), |account| format!("key {}", account.name)),
+            who: account.map_or("anonymous".to_owned(), |account| format!("key {}", account.name)),
             from: peer.address.clone(),
             node: cluster.node_id(),
             what: bounded(&format!("{} {}", request.method(), request.uri().path())),
@@ -81,7 +81,10 @@ impl Audit {
             return Ok(());
         }
         entry.store(record, DECISION_TIMEOUT).await.map_err(|error| {
-            Problem::unavailable(format!("nothing was done, because the audit cannot be written: {error}"), RETRY_AFTER)
+            Problem::unavailable(
+                format!("nothing was changed, because the audit log cannot be written: {error}"),
+                RETRY_AFTER,
+            )
         })?;
         // This node has caught up with the keys by now, however far behind it was at the gate.
         entry.gate.authorize(entry.secret, entry.need).map(drop)
@@ -93,8 +96,8 @@ impl Audit {
         if stage == Stage::Begun || (stage == Stage::Unmentioned && status.is_success()) {
             let outcome = match status.as_u16() {
                 ..400 => "done".to_owned(),
-                400..500 => format!("refused: {status}"),
-                _ => format!("not known: {status}"),
+                400..500 => format!("rejected: {status}"),
+                _ => format!("unknown: {status}"),
             };
             // The change is made, so its answer must not turn into a failure.
             let _ = entry.store(AuditRecord { outcome: Some(outcome), ..record }, OUTCOME_TIMEOUT).await;
@@ -133,17 +136,19 @@ struct Parameters {
     limit: Option<String>,
 }
 
-/// Who has changed the cluster or erased, and when.
+/// Lists the newest records of the audit log.
+///
+/// The audit log records who changed the cluster or erased data, and when.
 #[utoipa::path(get, path = "/v1/audit", tag = "access",
-    params(("limit" = Option<usize>, Query, minimum = 1, maximum = 4096, description = "How many of the newest: 100 if not given")),
+    params(("limit" = Option<usize>, Query, minimum = 1, maximum = 4096, description = "The number of records to return. Default: 100")),
     responses(
-        (status = 200, description = "As far as this node knows them", body = AuditResponse),
+        (status = 200, description = "The records that this node knows", body = AuditResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<Json<AuditResponse>, Problem> {
     let limit = read_parameters::<Parameters>(&uri)?.limit.map_or(Some(RECORDS_DEFAULT), |text| text.parse().ok());
-    let refusal = || Problem::bad_parameter("limit", format!("takes a whole number from 1 to {AUDIT_RECORDS_MAX}"));
+    let refusal = || Problem::bad_parameter("limit", format!("must be a whole number from 1 to {AUDIT_RECORDS_MAX}"));
     let limit = limit.filter(|limit| (1..=AUDIT_RECORDS_MAX).contains(limit)).ok_or_else(refusal)?;
     let records = gate.cluster()?.access().audit(limit).into_iter().map(|record| {
         let AuditRecord { at_ms, who, from, node, what, outcome, .. } = record;

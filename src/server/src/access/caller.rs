@@ -49,7 +49,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 impl From<Denied> for Problem {
     fn from(denied: Denied) -> Problem {
         let later = |code, wait: Duration| {
-            let detail = format!("{denied}; nothing of this attempt was stored");
+            let detail = format!("{denied}; this attempt stored nothing");
             Problem::new(StatusCode::TOO_MANY_REQUESTS, code, detail).retry_after(wait.max(Duration::from_secs(1)))
         };
         match denied {

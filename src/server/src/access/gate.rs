@@ -78,7 +78,8 @@ impl KeyGate {
     /// The cluster, if all its nodes know keys, tokens and the audit.
     pub(super) fn updated_cluster(&self) -> Result<&Cluster, Problem> {
         let cluster = self.cluster()?;
-        let detail = "not all nodes can do this yet: `hourmark status` shows which to update or remove";
+        let detail = "some nodes are too old for this operation: run `hourmark status` to find them, and upgrade or \
+                      remove them";
         let refusal = || Problem::new(StatusCode::CONFLICT, "feature_level", detail);
         (cluster.feature_level() >= PROTECTION_LEVEL).then_some(cluster).ok_or_else(refusal)
     }
@@ -95,18 +96,22 @@ impl KeyGate {
             Some(Some(account)) => account,
             // A proxy in front may pass on a login of its own.
             _ if !table.is_closed => return Ok(None),
-            Some(None) => return unknown("unknown_key", "the key is wrong, or was removed"),
+            Some(None) => return unknown("unknown_key", "the API key is invalid or was removed"),
             None => {
-                return unknown("key_required", "send a key as Authorization: Bearer KEY, or as the password of Basic");
+                return unknown(
+                    "key_required",
+                    "an API key is required: send it as Authorization: Bearer KEY, or as the password of Basic \
+                     authentication",
+                );
             }
         };
         let Account { name, key, .. } = &**account;
         if let Some(end) = key.expires_ms.filter(|_| key.has_expired(self.0.environment.clock.now_ms())) {
-            return unknown("key_expired", &format!("the key {name} has expired at {}", written(end)));
+            return unknown("key_expired", &format!("API key {name} expired at {}", written(end)));
         }
         match need.lacking(key) {
             Some(right) => {
-                let detail = format!("this needs a key that can {right}, and the key {name} cannot");
+                let detail = format!("API key {name} lacks the required permission: {right}");
                 Err(Problem::new(StatusCode::FORBIDDEN, "not_allowed", detail))
             }
             None => Ok(Some(account.clone())),
@@ -120,7 +125,7 @@ impl KeyGate {
         peer: &Peer,
     ) -> Result<Option<Arc<Account>>, Problem> {
         if self.0.refuses_plain && !peer.is_encrypted {
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "tls_required", "this port speaks TLS: use https://"));
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "tls_required", "this port requires TLS: use https://"));
         }
         let account = self.authorize(secret, need)?;
         match &account {

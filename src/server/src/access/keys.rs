@@ -26,9 +26,9 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause in which this node learns of newer keys.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The keys, without their secrets.
+/// Lists the API keys, without their secrets.
 #[utoipa::path(get, path = "/v1/keys", tag = "access", responses(
-    (status = 200, description = "As far as this node knows them", body = KeysResponse)
+    (status = 200, description = "The keys that this node knows", body = KeysResponse)
 ))]
 pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysResponse>, Problem> {
     let table = gate.table()?;
@@ -45,12 +45,14 @@ pub(super) async fn list_keys(State(gate): State<KeyGate>) -> Result<Json<KeysRe
     Ok(Json(KeysResponse { keys: keys.collect() }))
 }
 
-/// Creates a key. The first admin key closes the cluster: from then on every request needs a key.
+/// Creates an API key.
+///
+/// The first admin key enables authentication. From then on, requests require a key.
 #[utoipa::path(post, path = "/v1/keys", tag = "access", request_body = KeyRequest, responses(
-    (status = 200, description = "It is stored", body = KeyChange),
+    (status = 200, description = "The key was created", body = KeyChange),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "`key_exists`, `no_admin_key`, `too_many_keys`, `feature_level`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: it may be stored or not", body = Problem, content_type = "application/problem+json")
+    (status = 503, description = "`unavailable`: the key may or may not have been created", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn create_key(
     State(gate): State<KeyGate>,
@@ -61,7 +63,7 @@ pub(super) async fn create_key(
     let request: KeyRequest = read_json(&headers, body).await?;
     let (hash, secret) = match &request.secret_sha256 {
         Some(text) => {
-            let refusal = || Problem::bad_parameter("secret_sha256", "takes 64 hexadecimal digits");
+            let refusal = || Problem::bad_parameter("secret_sha256", "must be 64 hexadecimal digits");
             (SecretHash::parse(text).ok_or_else(refusal)?, None)
         }
         None => {
@@ -83,18 +85,18 @@ struct Removal {
     open: Option<String>,
 }
 
-/// Removes a key.
+/// Removes an API key.
 #[utoipa::path(delete, path = "/v1/keys/{name}", tag = "access",
     params(
         ("name" = String, Path, description = "The key's name"),
-        ("open" = Option<bool>, Query, description = "Also if it is the last admin key, which opens the cluster to everybody")
+        ("open" = Option<bool>, Query, description = "Remove the key even if it is the last admin key. This disables authentication")
     ),
     responses(
-        (status = 200, description = "It is gone", body = KeyChange),
+        (status = 200, description = "The key was removed", body = KeyChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_key`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`last_admin_key`, `feature_level`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: it may be gone or not", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the key may or may not have been removed", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn remove_key(
@@ -116,11 +118,11 @@ fn new_key(request: &KeyRequest, hash: SecretHash, now_ms: u64) -> Result<Key, P
     check_name(&request.name).map_err(|why| Problem::bad_parameter("name", why))?;
     let rights: BTreeSet<Right> = request.can.iter().copied().collect();
     if rights.is_empty() {
-        return Err(Problem::bad_parameter("can", "takes at least one of write, read and admin"));
+        return Err(Problem::bad_parameter("can", "must include at least one of write, read and admin"));
     }
     let apps = request.apps.as_deref().map_or_else(|| Ok(Scope::all()), Scope::parse);
     let limit = |name, limit: Option<u64>| match limit {
-        Some(0) => Err(Problem::bad_parameter(name, "must be at least 1; leave it out for no limit")),
+        Some(0) => Err(Problem::bad_parameter(name, "must be at least 1; omit it for no limit")),
         limit => Ok(limit),
     };
     let quota = Quota {
@@ -137,8 +139,8 @@ fn described(key: &Key) -> String {
     let rights: Vec<String> = key.rights.iter().map(Right::to_string).collect();
     let Quota { events_per_second, new_apps_per_hour, bytes_in_flight } = key.quota;
     let quotas = [
-        (events_per_second, "events a second"),
-        (new_apps_per_hour, "new apps an hour"),
+        (events_per_second, "events per second"),
+        (new_apps_per_hour, "new apps per hour"),
         (bytes_in_flight, "bytes in flight"),
     ];
     let quotas = quotas.into_iter().filter_map(|(most, what)| Some(format!(", {} {what}", most?)));
@@ -150,8 +152,8 @@ fn described(key: &Key) -> String {
 /// The end of something that `expires` after this time, in ms since 1970.
 pub(super) fn expiry(expires: &str, now_ms: u64) -> Result<u64, Problem> {
     let after = parse_duration(expires).filter(|after| *after >= Duration::from_secs(1));
-    let after =
-        after.ok_or_else(|| Problem::bad_parameter("expires", "takes a duration from 1s on, like 12h or 90d"))?;
+    let after = after
+        .ok_or_else(|| Problem::bad_parameter("expires", "must be a duration of at least 1s, such as 12h or 90d"))?;
     Ok(now_ms.saturating_add(u64::try_from(after.as_millis()).unwrap_or(u64::MAX)))
 }
 
@@ -169,35 +171,40 @@ fn add(keys: &mut Keys, name: &str, key: &Key) -> Result<(), Problem> {
             return Ok(());
         }
         Some((known, _)) if known == name => {
-            return conflict("key_exists", format!("there is a key {name} already: remove it, or choose another name"));
+            return conflict("key_exists", format!("API key {name} already exists: remove it, or choose another name"));
         }
-        Some((known, _)) => return conflict("key_exists", format!("the key {known} has this secret already")),
+        Some((known, _)) => return conflict("key_exists", format!("API key {known} already has this secret")),
         None => {}
     }
     if key.can(Right::Admin) && !key.is_unlimited_admin() && !keys.values().any(Key::is_unlimited_admin) {
-        return conflict("no_admin_key", "the first admin key closes the cluster, so it has to be for all apps");
+        return conflict("no_admin_key", "the first admin key must cover all apps, because it enables authentication");
     }
     if keys.len() >= KEYS_MAX {
-        return conflict("too_many_keys", format!("a cluster can have {KEYS_MAX} keys: remove some"));
+        return conflict(
+            "too_many_keys",
+            format!("the cluster has reached its limit of {KEYS_MAX} API keys: remove unused keys"),
+        );
     }
     keys.insert(name.to_owned(), key.clone());
     Ok(())
 }
 
 fn remove(keys: &mut Keys, name: &str, opens: bool, now_ms: u64) -> Result<(), Problem> {
-    let unknown = || Problem::new(StatusCode::NOT_FOUND, "no_such_key", format!("there is no key {name}"));
+    let unknown = || Problem::new(StatusCode::NOT_FOUND, "no_such_key", format!("API key {name} does not exist"));
     let removed = keys.remove(name).ok_or_else(unknown)?;
     let mut admins = keys.values().filter(|key| key.is_unlimited_admin()).peekable();
     match (removed.is_unlimited_admin(), admins.peek().is_some()) {
         (true, false) if !opens => conflict(
             "last_admin_key",
             format!(
-                "without {name} the cluster is open to everybody: create another admin key first, or add --open (open=true)"
+                "removing the last admin key {name} would disable authentication: create another admin key first, or \
+                 add --open (open=true)"
             ),
         ),
-        (true, true) if !removed.has_expired(now_ms) && admins.all(|key| key.has_expired(now_ms)) => {
-            conflict("last_admin_key", format!("all admin keys but {name} have expired: create another one first"))
-        }
+        (true, true) if !removed.has_expired(now_ms) && admins.all(|key| key.has_expired(now_ms)) => conflict(
+            "last_admin_key",
+            format!("all admin keys except {name} have expired: create another admin key first"),
+        ),
         _ => Ok(()),
     }
 }
@@ -210,7 +217,8 @@ async fn change(gate: &KeyGate, edit: impl Fn(&mut Keys) -> Result<(), Problem>)
         let mut keys = table.stored.clone();
         edit(&mut keys)?;
         let changed = access.change_keys(table.revision, key::encode(&keys), deadline).await;
-        let unknown = |error| Problem::unavailable(format!("{error}; it may have been done or not"), RETRY_AFTER);
+        let unknown =
+            |error| Problem::unavailable(format!("{error}; the change may or may not have been applied"), RETRY_AFTER);
         if let Some(revision) = changed.map_err(unknown)? {
             let pending = access.pending_nodes(revision, Instant::now() + CONFIRMATION_TIMEOUT).await;
             let (closed, pending_nodes) =

@@ -39,6 +39,6 @@ pub fn endpoints(gate: KeyGate) -> Endpoints {
 #[openapi(
     paths(keys::list_keys, keys::create_key, keys::remove_key, tokens::create_join_token, tokens::revoke_join_tokens,
         audit::read_audit),
-    tags((name = "access", description = "Who may do what, and who did"))
+    tags((name = "access", description = "API keys, join tokens and the audit log"))
 )]
 struct Api;

@@ -48,7 +48,7 @@ impl Requirement {
         match self {
             Requirement::ForItsApps(right) if !key.can(right) => Some(right.to_string()),
             Requirement::ForAllApps(right) if !key.can(right) || !key.apps.is_all() => {
-                Some(format!("{right} all apps"))
+                Some(format!("{right} for all apps"))
             }
             _ => None,
         }

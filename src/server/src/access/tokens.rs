@@ -15,12 +15,14 @@ use tokio::time::Instant;
 /// What a join token begins with.
 const TOKEN_PREFIX: &str = "hm_join_";
 
-/// Makes a token that lets new nodes into a cluster whose nodes have certificates.
+/// Creates a join token.
+///
+/// A join token lets new nodes join a cluster that uses TLS between nodes.
 #[utoipa::path(post, path = "/v1/join-tokens", tag = "access", request_body = JoinTokenRequest, responses(
     (status = 200, description = "The token", body = JoinTokenResponse),
     (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "`not_encrypted`, `too_many_tokens`, `feature_level`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+    (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn create_join_token(
     State(gate): State<KeyGate>,
@@ -35,24 +37,26 @@ pub(super) async fn create_join_token(
     }
     let access = gate.updated_cluster()?.access();
     if !access.is_encrypted() {
-        let detail = "nodes talk in plain text, where a token would protect nothing: give all of them --cluster-ca and a certificate first";
+        let detail = "join tokens require TLS between nodes: first start all nodes with --cluster-ca and a certificate";
         return Err(Problem::new(StatusCode::CONFLICT, "not_encrypted", detail));
     }
     let secret = Secret::draw(TOKEN_PREFIX, &*gate.environment().entropy);
     let (id, expires) = (secret.hash().short(), written(token.expires_ms));
     audit.begin(&format!("create join token {id}: {uses} uses until {expires}"), false).await?;
     if !access.add_token(secret.hash(), token, Instant::now() + DECISION_TIMEOUT).await.map_err(undecided)? {
-        let detail = "the cluster has as many join tokens as it can until some expire";
+        let detail = "the cluster has reached its limit of join tokens: revoke them, or wait until some expire";
         return Err(Problem::new(StatusCode::CONFLICT, "too_many_tokens", detail));
     }
     Ok(Json(JoinTokenResponse { token: secret.reveal().to_owned(), id, expires }))
 }
 
-/// Revokes all join tokens. Nodes that have entered stay.
+/// Revokes all join tokens.
+///
+/// Nodes that have already joined stay in the cluster.
 #[utoipa::path(delete, path = "/v1/join-tokens", tag = "access", responses(
-    (status = 200, description = "None is valid any more", body = TokensRevoked),
+    (status = 200, description = "All join tokens were revoked", body = TokensRevoked),
     (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+    (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
 ))]
 pub(super) async fn revoke_join_tokens(
     State(gate): State<KeyGate>,

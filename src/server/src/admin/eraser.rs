@@ -44,15 +44,17 @@ pub struct Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// These nodes would not understand it. Nothing was done.
-    #[error("not all nodes can do this yet: update or remove node {0}")]
+    #[error("some nodes are too old for this operation: upgrade or remove node {0}")]
     OldNodes(String),
     /// The settings have another revision. Nothing was done.
-    #[error("the settings were changed meanwhile: read them again")]
+    #[error("the settings were changed by another request: read them again, then retry")]
     Conflict,
     /// It does not fit into an entry of the log.
-    #[error("the selection is too large for an entry of the log: send it in parts")]
+    #[error("the selection is too large for one log entry: split it into several requests")]
     TooLarge,
     /// It may be carried out by some partitions, all or none.
-    #[error("{0}; it may have been done or not: repeat it, with the same Idempotency-Key if it has one")]
+    #[error(
+        "{0}; the operation may or may not have been applied: retry it, with the same Idempotency-Key if it had one"
+    )]
     Unavailable(String),
 }

@@ -20,9 +20,9 @@ pub fn endpoints() -> Endpoints {
 #[openapi(paths(index))]
 struct Api;
 
-/// The dashboard.
+/// Returns the dashboard.
 #[utoipa::path(get, path = "/", tag = "operation", responses(
-    (status = 200, description = "A page for people", body = String, content_type = "text/html")
+    (status = 200, description = "The dashboard's HTML page", body = String, content_type = "text/html")
 ))]
 async fn index() -> Response {
     page()

@@ -6,7 +6,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{ContentBuilder, Header, HeaderBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
-/// Bytes that are no text.
+/// Binary data.
 #[derive(utoipa::ToSchema)]
 #[schema(value_type = String, format = Binary)]
 pub struct Binary(#[allow(dead_code, reason = "only its schema is used")] Vec<u8>);
@@ -40,7 +40,7 @@ pub fn complete(api: &mut OpenApi) {
         .add_security_scheme("key", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
     // The empty requirement is that of an open cluster.
     api.security = Some(vec![SecurityRequirement::default(), SecurityRequirement::new("key", Vec::<String>::new())]);
-    let retry_after = header(Type::Integer, "Seconds after which to come back");
+    let retry_after = header(Type::Integer, "The number of seconds to wait before retrying");
     for operation in operations(api) {
         for parameter in operation.parameters.iter_mut().flatten() {
             if let RefOr::T(Parameter { schema: Some(RefOr::T(Schema::Object(schema))), .. }) = parameter {
@@ -64,10 +64,10 @@ fn forbid_null(kind: &mut SchemaType) {
 }
 
 fn any_refusal() -> Response {
-    let description = "Any request may meet `503` (`not_ready`: the node is starting, or `unavailable`: it serves as many \
-                       connections as it can; with `Retry-After`), `400` (`tls_required`), `401` (`key_required`, \
-                       `unknown_key`, `key_expired`), `403` (`not_allowed`, `app_not_allowed`, `foreign_origin`), `408` \
-                       (`request_timeout`), `411` (`length_required`) or `500` (`internal`)";
+    let description = "Any request can fail with `400` (`tls_required`), `401` (`key_required`, `unknown_key`, \
+                       `key_expired`), `403` (`not_allowed`, `app_not_allowed`, `foreign_origin`), `408` \
+                       (`request_timeout`), `411` (`length_required`), `500` (`internal`) or `503` with `Retry-After` \
+                       (`not_ready`: the node is starting; `unavailable`: the node has reached its connection limit)";
     let schema = Ref::from_schema_name(<Problem as utoipa::ToSchema>::name());
     let content = ContentBuilder::new().schema(Some(schema)).build();
     ResponseBuilder::new().description(description).content(PROBLEM_MEDIA_TYPE, content).build()

@@ -66,8 +66,8 @@ fn without_length(head: &Parts) -> Option<Response<Body>> {
     let closes =
         || head.headers.get(header::CONNECTION).is_some_and(|how| how.as_bytes().eq_ignore_ascii_case(b"close"));
     (is_unknown && (head.version == Version::HTTP_10 || closes()) && head.uri.path() == EVENTS_PATH).then(|| {
-        let detail =
-            "say where the body ends, with Content-Length or Transfer-Encoding: chunked; nothing of it was read";
+        let detail = "the length of the body is unknown, so nothing was read: send Content-Length or \
+                      Transfer-Encoding: chunked";
         let problem = Problem::new(StatusCode::LENGTH_REQUIRED, "length_required", detail);
         ([(header::CONNECTION, "close")], problem).into_response()
     })
@@ -81,14 +81,14 @@ async fn handle(context: &Context, begun: std::thread::Result<BoxFuture<'static,
     match timeout(context.limits.request_timeout, handled).await {
         Ok(Ok(response)) => response,
         Ok(Err(_)) => {
-            tracing::error!("http: a handler panicked");
-            let detail = "the request could not be handled";
+            tracing::error!("an HTTP request handler panicked");
+            let detail = "the request failed with an internal error: see the node's log for the cause";
             Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", detail).into_response()
         }
         Err(_) => {
             let seconds = context.limits.request_timeout.as_secs();
             let detail =
-                format!("the request took longer than {seconds} s; if sending takes so long, send smaller parts");
+                format!("the request timed out after {seconds} s: on a slow connection, send smaller requests");
             Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail).into_response()
         }
     }
@@ -96,7 +96,7 @@ async fn handle(context: &Context, begun: std::thread::Result<BoxFuture<'static,
 
 /// The answer of a server that has as many connections as it may.
 pub fn busy(context: &Context) -> Response<Body> {
-    let problem = Problem::unavailable("this node serves as many connections as it can", Duration::from_secs(1));
+    let problem = Problem::unavailable("this node has reached its connection limit", Duration::from_secs(1));
     with_date(problem.into_response(), context)
 }
 

@@ -12,26 +12,26 @@ use std::time::Duration;
 /// The media type of a refusal's body.
 pub const PROBLEM_MEDIA_TYPE: &str = "application/problem+json";
 
-/// A refusal, as clients read it.
+/// An error response (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Problem {
-    /// A URI for the kind of problem; always `about:blank`: `code` tells kinds apart.
+    /// Always `about:blank`. Use `code` to distinguish errors.
     #[serde(rename = "type")]
     #[schema(value_type = String, example = "about:blank")]
     pub kind: Cow<'static, str>,
-    /// The status's phrase.
+    /// The reason phrase of the HTTP status.
     #[schema(value_type = String, example = "Bad Request")]
     pub title: Cow<'static, str>,
-    /// The HTTP status, again in the body.
+    /// The HTTP status code.
     #[schema(minimum = 400, maximum = 599, example = 400)]
     pub status: u16,
-    /// What is wrong in this request and what to do about it.
-    #[schema(value_type = String, example = "parameter q: 1.5 is not between 0 and 1")]
+    /// A message for people that says what went wrong and what to do.
+    #[schema(value_type = String, example = "parameter q: \"1.5\" is not a number from 0 to 1")]
     pub detail: Box<str>,
-    /// The stable word for this problem, snake_case.
+    /// The stable error code for programs, in snake_case.
     #[schema(value_type = String, example = "bad_parameter")]
     pub code: Cow<'static, str>,
-    /// The parameter at fault, where it is one.
+    /// The name of the invalid parameter, if the error concerns a parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     pub parameter: Option<Box<str>>,
@@ -66,10 +66,10 @@ impl Problem {
     pub(super) fn unreadable_query(refusal: &serde_json::Error) -> Problem {
         let text = refusal.to_string();
         match text.split('`').nth(1) {
-            Some(name) if text.contains("unknown field") => Problem::bad_parameter(name, "is not known here"),
-            Some(name) if text.contains("duplicate field") => Problem::bad_parameter(name, "is given more than once"),
+            Some(name) if text.contains("unknown field") => Problem::bad_parameter(name, "unknown parameter"),
+            Some(name) if text.contains("duplicate field") => Problem::bad_parameter(name, "must not be repeated"),
             Some(name) => Problem::bad_parameter(name, text.clone()),
-            None => Problem::bad_parameter("query", "the query string is not well formed"),
+            None => Problem::bad_parameter("query", "the query string is malformed"),
         }
     }
 

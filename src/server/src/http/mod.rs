@@ -61,10 +61,11 @@ pub struct Endpoints {
 #[openapi(
     info(
         title = "Hourmark",
-        description = "Counts, averages, extremes and quantiles of response times per app and UTC hour. Any node takes \
-                       any request. Every refusal is `application/problem+json` with a stable `code`."
+        description = "Hourmark computes counts, averages, minimums, maximums and quantiles of response times per \
+                       app and UTC hour. Any node accepts any request. Errors are `application/problem+json` with a \
+                       stable `code`."
     ),
-    servers((url = ".", description = "Where this description is, also behind a proxy's prefix")),
+    servers((url = ".", description = "Relative to this document, so that it also works behind a proxy with a path prefix")),
     components(schemas(Problem, description::Binary))
 )]
 struct Api;
@@ -89,14 +90,14 @@ pub fn assemble(all: impl IntoIterator<Item = Endpoints>) -> Routes {
 }
 
 async fn no_such_path(uri: Uri) -> impl IntoResponse {
-    let slash = ". Write a slash in an app's name as %2F, or ask /v1/hours?app_id=NAME";
+    let slash = ". Encode a slash in an app name as %2F, or use /v1/hours?app_id=NAME";
     let hint = if uri.path().starts_with("/v1/apps/") { slash } else { "" };
-    let detail = format!("there is nothing at {}; /openapi.json lists what there is{hint}", uri.path());
+    let detail = format!("no endpoint at {}: see /openapi.json for the available endpoints{hint}", uri.path());
     Problem::new(StatusCode::NOT_FOUND, "not_found", detail)
 }
 
 async fn no_such_method(method: Method, uri: Uri) -> impl IntoResponse {
-    let detail = format!("{} does not take {method}; the Allow header says what it takes", uri.path());
+    let detail = format!("{} does not support {method}: see the Allow header for the supported methods", uri.path());
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", detail)
 }
 

@@ -39,12 +39,12 @@ impl Origins {
             return None;
         }
         let why = match (self.allowed(head), &head.method) {
-            (None, _) => "if it is meant to ask or to send events, start the nodes with its origin in --cors-origins",
+            (None, _) => "to let this origin query and send events, add it to --cors-origins on the nodes",
             (Some(_), &Method::OPTIONS) => return Some(preflight()),
             (Some(_), &Method::POST) if head.uri.path() == EVENTS_PATH => return None,
-            (Some(_), _) => "pages of other origins may only ask and send events",
+            (Some(_), _) => "pages of other origins can only query and send events",
         };
-        let detail = format!("this request comes from a page at {origin}: {why}");
+        let detail = format!("cross-origin request from {origin} rejected: {why}");
         Some(Problem::new(StatusCode::FORBIDDEN, "foreign_origin", detail).into_response())
     }
 

@@ -21,7 +21,7 @@ pub fn read_parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
 /// Reads a parameter that is `true` or `false`.
 pub fn flag(name: &str, value: Option<&str>) -> Result<bool, Problem> {
     let Some(text) = value else { return Ok(false) };
-    text.parse().map_err(|_| Problem::bad_parameter(name, format!("{text:?} is neither true nor false")))
+    text.parse().map_err(|_| Problem::bad_parameter(name, format!("must be true or false, not {text:?}")))
 }
 
 fn parameter(pair: &str) -> Result<(String, Value), Problem> {

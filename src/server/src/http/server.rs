@@ -137,8 +137,8 @@ impl Protocol for Context {
 
     fn dropped(&self, address: &str, why: &Dropped) {
         match why {
-            Dropped::Accept(error) => tracing::warn!(%error, "http: accepting a connection failed"),
-            _ => tracing::debug!(address, %why, "http: connection dropped"),
+            Dropped::Accept(error) => tracing::warn!(%error, "cannot accept an HTTP connection"),
+            _ => tracing::debug!(address, %why, "HTTP connection dropped"),
         }
     }
 }
@@ -149,7 +149,7 @@ type ClientStream = WatchedStream<Box<dyn Stream>>;
 async fn serve(context: Arc<Context>, peer: Arc<Peer>, mut stream: ClientStream) {
     let ended = serve_requests(&context, &peer, &mut stream).await;
     if let Err(error) = &ended {
-        tracing::debug!(%error, "http: connection ended");
+        tracing::debug!(%error, "HTTP connection closed with an error");
     }
     if !ended.is_err_and(|error| error.is_timeout()) {
         let mut stopped = context.stopped.clone();

@@ -8,15 +8,15 @@ use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, Type};
 
-/// One response time. Other fields are ignored.
+/// An event: the response time of one request. Unknown fields are ignored.
 #[derive(ToSchema)]
 pub struct Event {
-    /// Whose it is: 1 to 256 bytes of UTF-8 without control characters.
+    /// The app that the event belongs to: 1 to 256 bytes of UTF-8, without control characters.
     #[schema(min_length = 1, max_length = 256, example = "checkout")]
     app_id: String,
     #[schema(schema_with = timestamp)]
     timestamp: String,
-    /// How long it took; counted in whole nanoseconds.
+    /// The response time in milliseconds. It is rounded to whole nanoseconds.
     #[schema(minimum = 0, maximum = 100_000_000_000_u64, example = 12.75)]
     response_time_ms: f64,
 }
@@ -27,13 +27,15 @@ fn timestamp() -> RefOr<Schema> {
         .item(of(Type::String, KnownFormat::DateTime))
         .item(of(Type::Number, KnownFormat::Double).minimum(Some(0)))
         .description(Some(
-            "When it happened: RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC, told by its size",
+            "The time of the event: RFC 3339 with an offset, or a number of s, ms, us or ns since the Unix epoch. \
+             The unit is detected from the magnitude.",
         ))
         .examples(["2026-11-22T20:15:03.123Z"]);
     RefOr::T(either.into())
 }
 
-/// A refusal of events. With the codes `all_lines_rejected` and `lines_rejected` it has the fields of a receipt, too.
+/// An ingest error. With the codes `all_lines_rejected` and `lines_rejected`, it also has the fields of a successful
+/// response.
 #[derive(ToSchema)]
 pub struct BadRequest {
     #[serde(flatten)]
@@ -44,19 +46,19 @@ pub struct BadRequest {
     /// Always 0.
     #[schema(nullable = false)]
     duplicate: Option<u64>,
-    /// Lines that were refused.
+    /// The number of rejected lines.
     #[schema(nullable = false)]
     rejected: Option<u64>,
-    /// The first of those.
+    /// The first rejected lines.
     #[schema(nullable = false)]
     errors: Option<Vec<LineError>>,
-    /// As in a receipt.
+    /// The same as in a successful response.
     #[schema(nullable = false)]
     token: Option<String>,
-    /// As in a receipt.
+    /// The same as in a successful response.
     #[schema(nullable = false)]
     read_as: Option<String>,
-    /// As in a receipt.
+    /// The same as in a successful response.
     #[schema(nullable = false)]
     warnings: Option<Vec<String>>,
 }

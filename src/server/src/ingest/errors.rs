@@ -9,7 +9,7 @@ use hourmark_ingest::intake::Error;
 use std::time::Duration;
 
 /// The advice for refusals after which some events may count.
-const RETRY_IS_SAFE: &str = "sending them again with the same Hourmark-Producer and Hourmark-Sequence is safe";
+const RETRY_IS_SAFE: &str = "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence";
 
 /// When to retry at an overloaded node, or if a partition has no leader.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -23,14 +23,13 @@ const RETRY_AFTER_PRODUCERS: Duration = Duration::from_secs(60);
 /// The refusal of a body whose client has paused for too long.
 pub fn stalled(after: Duration) -> Problem {
     let seconds = after.as_secs();
-    let detail =
-        format!("nothing of the body came for {seconds} s; nothing was stored, send it again, or in smaller parts");
+    let detail = format!("no data arrived for {seconds} s, and nothing was stored: retry, or send smaller requests");
     Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail)
 }
 
 /// The refusal of a body beyond a limit of its size.
 pub fn too_large(detail: String) -> Problem {
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: send it as several requests"))
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", format!("{detail}: split the body into several requests"))
 }
 
 /// The refusal of a request that exceeds the budget of the node or of its key.
@@ -38,7 +37,7 @@ pub fn overloaded(error: Overloaded) -> Problem {
     if let Overloaded::Key(denied) = error {
         return denied.into();
     }
-    let detail = format!("{error}; nothing was stored, send it again");
+    let detail = format!("{error}, and nothing was stored: retry later");
     Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail).retry_after(RETRY_AFTER)
 }
 
@@ -52,35 +51,40 @@ pub fn rejection(error: Error) -> Problem {
         | Error::BatchTooLarge(_)
         | Error::Append(AppendError::TooLarge) => too_large(error.to_string()),
         Error::Decompress(DecompressError::Damaged(cause)) => {
-            let detail = format!("the body is not what its Content-Encoding or its first bytes say: {cause}");
+            let detail = format!(
+                "cannot decompress the body with the encoding that its Content-Encoding or its first bytes indicate: \
+                 {cause}"
+            );
             Problem::new(StatusCode::BAD_REQUEST, "invalid_encoding", detail)
         }
         Error::Unread(_) => Problem::new(StatusCode::BAD_REQUEST, "unreadable_body", error.to_string()),
         Error::Unsupported(_) => {
             Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", error.to_string())
         }
-        Error::SequenceReused => conflict("sequence_reused", "give each body a sequence of its own"),
+        Error::SequenceReused => conflict("sequence_reused", "use a new sequence number for each new body"),
         Error::SequenceExpired => conflict(
             "sequence_expired",
-            "this attempt did not count, an earlier one may have; a new sequence counts anew",
+            "this attempt counted nothing, but an earlier attempt may have been counted; with a new sequence number, \
+             the events may count twice",
         ),
-        Error::PartlyRefused => {
-            conflict("partly_refused", "some of the events may count, and would count twice with a new sequence")
-        }
+        Error::PartlyRefused => conflict(
+            "partly_refused",
+            "some events may have been counted, and would count twice if resent with a new sequence number",
+        ),
         Error::TooManyProducers => {
-            let detail = format!("{error}: some of the events may count; {RETRY_IS_SAFE}");
+            let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}");
             Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_producers", detail).retry_after(RETRY_AFTER_PRODUCERS)
         }
         Error::Append(AppendError::DiskFull) => {
-            let detail = format!("{error}: some of the events may count; {RETRY_IS_SAFE}. Reads are served");
+            let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}. Queries still work");
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "disk_full", detail).retry_after(RETRY_AFTER_DISK)
         }
         Error::Append(AppendError::ClockSkew) => {
-            let detail = format!("{error}: set the clocks right. Some of the events may count; {RETRY_IS_SAFE}");
+            let detail = format!("{error}: synchronize the clocks. Some events may have been counted; {RETRY_IS_SAFE}");
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "clock_skew", detail).retry_after(RETRY_AFTER_CLOCK)
         }
         Error::Append(AppendError::Unavailable(_)) => {
-            let detail = format!("{error}: some, all or none of the events may count; {RETRY_IS_SAFE}");
+            let detail = format!("{error}; some, all or none of the events may have been counted, and {RETRY_IS_SAFE}");
             Problem::unavailable(detail, RETRY_AFTER)
         }
     }

@@ -40,7 +40,8 @@ fn ascii(value: &HeaderValue) -> Option<&str> {
 fn declared(headers: &HeaderMap) -> Result<Declared, Problem> {
     let Some(media_type) = headers.get(header::CONTENT_TYPE) else { return Ok(Declared::Nothing) };
     ascii(media_type).and_then(Declared::named).ok_or_else(|| {
-        let detail = "send Content-Type: application/x-ndjson (one event a line), application/json, text/csv, application/vnd.hourmark.batch, or none to have the body recognised";
+        let detail = "unsupported Content-Type: use application/x-ndjson (one event per line), application/json, \
+                      text/csv or application/vnd.hourmark.batch, or omit the header to detect the format";
         Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
     })
 }
@@ -53,7 +54,7 @@ fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
         (Some(_), Some(_)) => None,
     };
     encoding.ok_or_else(|| {
-        let detail = "send Content-Encoding: gzip or zstd, once, or no compression";
+        let detail = "unsupported Content-Encoding: use either gzip or zstd, or send the body uncompressed";
         Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
     })
 }
@@ -62,15 +63,19 @@ fn producer(headers: &HeaderMap) -> Result<Option<(ProducerId, Sequence)>, Probl
     let bad = |header: &Header, why: &str| Problem::bad_parameter(header.title, why);
     let (producer, sequence) = match (text(headers, &PRODUCER)?, text(headers, &SEQUENCE)?) {
         (None, None) => return Ok(None),
-        (Some(_), None) => return Err(bad(&SEQUENCE, "is missing: send both headers, or neither")),
-        (None, Some(_)) => return Err(bad(&PRODUCER, "is missing: send both headers, or neither")),
+        (Some(_), None) => {
+            return Err(bad(&SEQUENCE, "is missing: send both Hourmark-Producer and Hourmark-Sequence, or neither"));
+        }
+        (None, Some(_)) => {
+            return Err(bad(&PRODUCER, "is missing: send both Hourmark-Producer and Hourmark-Sequence, or neither"));
+        }
         (Some(producer), Some(sequence)) => (producer, sequence),
     };
-    let producer =
-        ProducerId::new(producer).ok_or_else(|| bad(&PRODUCER, "is not 1 to 256 bytes without control characters"))?;
+    let producer = ProducerId::new(producer)
+        .ok_or_else(|| bad(&PRODUCER, "must have 1 to 256 bytes, without control characters"))?;
     let is_number = sequence.bytes().all(|byte| byte.is_ascii_digit());
     let sequence = sequence.parse().ok().filter(|_| is_number);
-    let sequence = sequence.ok_or_else(|| bad(&SEQUENCE, "is not an integer from 0 to 2^64 - 1"))?;
+    let sequence = sequence.ok_or_else(|| bad(&SEQUENCE, "must be an integer from 0 to 2^64 - 1"))?;
     Ok(Some((producer, Sequence(sequence))))
 }
 
@@ -79,8 +84,8 @@ fn text<'a>(headers: &'a HeaderMap, header: &'a Header) -> Result<Option<&'a str
     let mut values = headers.get_all(&header.name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
-        return Err(Problem::bad_parameter(header.title, "stands there more than once"));
+        return Err(Problem::bad_parameter(header.title, "must not be repeated"));
     }
     let text = std::str::from_utf8(value.as_bytes());
-    text.map(Some).map_err(|_| Problem::bad_parameter(header.title, "is not UTF-8"))
+    text.map(Some).map_err(|_| Problem::bad_parameter(header.title, "is not valid UTF-8"))
 }

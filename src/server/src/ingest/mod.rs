@@ -51,37 +51,34 @@ impl Shortcut for EventsShortcut {
 #[openapi(
     paths(post_events),
     components(schemas(ReceiptResponse, LineError, Event)),
-    tags((name = "ingest", description = "Taking events in"))
+    tags((name = "ingest", description = "Sending events"))
 )]
 struct Api;
 
-/// What became of a request, as its client reads it.
+/// The result of an ingest request.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 #[schema(as = ReceiptAnswer)]
 struct ReceiptResponse {
-    /// Events that count from now on: fsynced on a majority.
+    /// The number of events that this attempt counted. They are fsynced on a majority of replicas.
     #[schema(example = 998)]
     accepted: u64,
-    /// Events of a request that was counted before.
+    /// The number of events that an earlier attempt already counted.
     #[schema(example = 0)]
     duplicate: u64,
-    /// Lines that were refused.
+    /// The number of rejected lines.
     #[schema(example = 2)]
     rejected: u64,
-    /// The first of those, 100 unless `errors_max` says otherwise.
+    /// The first rejected lines: up to `errors_max`, which is 100 by default.
     errors: Vec<LineError>,
-    /// Show it as `after` to a question whose answer must include these events.
+    /// Identifies this write. Pass it as `after` to a query whose result must include these events.
     #[schema(value_type = String, example = "0.123-3.456")]
     #[serde(serialize_with = "as_text")]
     token: Token,
-    /// What the body was taken for, unless it has the usual events.
+    /// How the body was parsed. Absent for the native format.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(
-        nullable = false,
-        example = "JMeter: app from label, time from timeStamp, response time from elapsed in ms"
-    )]
+    #[schema(nullable = false, example = "JMeter (app: label; timestamp: timeStamp; response time: elapsed in ms)")]
     read_as: Option<String>,
-    /// What may be wrong with accepted events, such as a response time of days.
+    /// Warnings about accepted events that look wrong, such as a response time of several days.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -90,20 +87,20 @@ fn as_text<S: Serializer>(token: &Token, serializer: S) -> Result<S::Ok, S::Erro
     serializer.collect_str(token)
 }
 
-/// A refused line.
+/// A rejected line.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 struct LineError {
-    /// Its number from 1, blank lines counted; in a JSON array, the element's number.
+    /// The line number, starting at 1 and including blank lines. In a JSON array, the position of the element.
     #[schema(minimum = 1, example = 17)]
     line: u64,
-    /// The rule that it breaks.
+    /// The stable error code.
     #[schema(example = "bad_timestamp")]
     code: &'static str,
-    /// The field that the rule is about, where it is about one.
+    /// The invalid field, if the error concerns one field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "timestamp")]
     field: Option<&'static str>,
-    /// The rule in words.
+    /// A description of the error.
     message: String,
 }
 
@@ -122,34 +119,34 @@ const ALL_REJECTED: &str = "all_lines_rejected";
 /// The code of a strict request with a refused line.
 const SOME_REJECTED: &str = "lines_rejected";
 
-/// Takes events in.
+/// Ingests events.
 ///
-/// Answers once all accepted events are durable. With `Hourmark-Producer` and `Hourmark-Sequence` the same request may be
-/// sent again, to any node, and counts once; without them a request whose outcome is unknown may count twice if it is sent
-/// again.
+/// The node responds once all accepted events are durable. With `Hourmark-Producer` and `Hourmark-Sequence`, a request
+/// is safe to retry on any node and is counted once. Without these headers, a retry may count the events twice.
 ///
-/// CSV, results of load testers, access logs, OTLP traces and JSON with other names are recognised by their content.
+/// CSV, load test results, access logs, OTLP traces and JSON with other field names are detected from the content.
 #[utoipa::path(
     post,
     path = "/v1/events",
     tag = "ingest",
     params(
-        ("errors_max" = Option<usize>, Query, maximum = 16384, description = "How many refused lines are listed at most: 100 if not given"),
-        ("strict" = Option<bool>, Query, description = "Count nothing, and answer 400, if any line is refused"),
-        ("app" = Option<String>, Query, max_length = 256, description = "The field that has the app; a.b is b within a"),
-        ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app of all events, instead of `app`"),
-        ("time" = Option<String>, Query, max_length = 256, description = "The field that has the time"),
-        ("value" = Option<String>, Query, max_length = 256, description = "The field that has the response time"),
+        ("errors_max" = Option<usize>, Query, maximum = 16384, description = "The maximum number of rejected lines to list. Default: 100"),
+        ("strict" = Option<bool>, Query, description = "Reject the whole request with status 400 if any line is invalid"),
+        ("app" = Option<String>, Query, max_length = 256, description = "The field that contains the app name. Use a.b for a nested field"),
+        ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
+        ("time" = Option<String>, Query, max_length = 256, description = "The field that contains the timestamp"),
+        ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
         ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
-        ("timezone" = Option<String>, Query, description = "The zone of times that name none: UTC, +01:00 or Europe/Berlin"),
-        ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "How to read 01/02/2026: dmy or mdy"),
-        ("decimal" = Option<String>, Query, pattern = "^(point|comma)$", description = "The decimal mark in 1,234 and 1.234: point or comma"),
-        ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "The sender's name for itself, 1 to 256 bytes"),
-        ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's number, used for no other body, not even after a restart"),
-        ("Content-Encoding" = Option<String>, Header, description = "gzip or zstd")
+        ("timezone" = Option<String>, Query, description = "The time zone of timestamps without an offset, such as UTC, +01:00 or Europe/Berlin"),
+        ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "The order of day and month in dates such as 01/02/2026: dmy or mdy"),
+        ("decimal" = Option<String>, Query, pattern = "^(point|comma)$", description = "The decimal separator in numbers such as 1,234 and 1.234: point or comma"),
+        ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
+        ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
+        ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")
     ),
     request_body(
-        description = "Events: an array of them or one alone, one a line, a columnar batch, or a table. Other files go as `text/plain` or `application/octet-stream`",
+        description = "The events: a JSON array, a single JSON event, one event per line, a binary batch or a table. \
+                       Send other formats as `text/plain` or `application/octet-stream`",
         content(
             (Vec<Event> = "application/json", example = json!([{"app_id": "checkout", "timestamp": "2026-11-22T20:15:03.123Z", "response_time_ms": 12.75}])),
             (String = "application/x-ndjson", example = "{\"app_id\":\"checkout\",\"timestamp\":\"2026-11-22T20:15:03.123Z\",\"response_time_ms\":12.75}\n"),
@@ -158,13 +155,13 @@ const SOME_REJECTED: &str = "lines_rejected";
         )
     ),
     responses(
-        (status = 200, description = "All good lines are durable", body = ReceiptResponse),
-        (status = 400, description = "No good line at all, a refused line of a strict request, a bad header, or a body that is damaged or not recognised", body = BadRequest, content_type = "application/problem+json"),
-        (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt did not count; `partly_refused`: some of it may", body = Problem, content_type = "application/problem+json"),
-        (status = 413, description = "Too large: send it in parts", body = Problem, content_type = "application/problem+json"),
-        (status = 415, description = "Another media type or encoding", body = Problem, content_type = "application/problem+json"),
-        (status = 429, description = "`overloaded`, `over_quota`, `too_many_apps`, `too_many_producers`: send it again later", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "Not known to be durable: send it again", body = Problem, content_type = "application/problem+json")
+        (status = 200, description = "All valid lines are stored durably", body = ReceiptResponse),
+        (status = 400, description = "All lines are invalid, a strict request has an invalid line, a parameter or header is invalid, or the body is corrupt or has an unknown format", body = BadRequest, content_type = "application/problem+json"),
+        (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt counted nothing; `partly_refused`: some events may have been counted", body = Problem, content_type = "application/problem+json"),
+        (status = 413, description = "`too_large`: split the body into several requests", body = Problem, content_type = "application/problem+json"),
+        (status = 415, description = "`unsupported_media_type` or `unsupported_encoding`", body = Problem, content_type = "application/problem+json"),
+        (status = 429, description = "`overloaded`, `over_quota`, `too_many_apps`, `too_many_producers`: retry later", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`, `disk_full`, `clock_skew`: the events may or may not be stored, so retry with the same sequence number", body = Problem, content_type = "application/problem+json")
     )
 )]
 fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Output = Response> + Send + use<> {
@@ -222,16 +219,16 @@ fn response(intake: &Intake, receipt: Receipt, translation: Translation) -> Resp
         return Json(receipt).into_response();
     }
     let detail = match (receipt.rejected, receipt.errors.first()) {
-        _ if let Some(hint) = hint => format!("no event was taken: {hint}"),
+        _ if let Some(hint) = hint => format!("no events were accepted: {hint}"),
         (lines, Some(first)) if is_strict => {
             format!(
-                "no event was taken, as the request is strict; refused lines: {lines}; line {}: {}",
+                "no events were accepted, because the request is strict; rejected lines: {lines}; line {}: {}",
                 first.line, first.message
             )
         }
-        (1, Some(only)) => format!("no event was taken: {}", only.message),
-        (lines, Some(first)) => format!("all {lines} lines were refused; line {}: {}", first.line, first.message),
-        (_, None) => "no event was taken; send it without errors_max=0 to see why".to_owned(),
+        (1, Some(only)) => format!("no events were accepted: {}", only.message),
+        (lines, Some(first)) => format!("all {lines} lines were rejected; line {}: {}", first.line, first.message),
+        (_, None) => "no events were accepted: resend the request without errors_max=0 to see the errors".to_owned(),
     };
     let problem = Problem::new(StatusCode::BAD_REQUEST, if is_strict { SOME_REJECTED } else { ALL_REJECTED }, detail);
     Problem::with_more(StatusCode::BAD_REQUEST, &AllRejected { problem, receipt })

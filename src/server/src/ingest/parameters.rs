@@ -51,7 +51,7 @@ impl Parameters {
             number.ok_or_else(|| Problem::bad_parameter("errors_max", why()))
         })?;
         let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
-        let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "takes true or false"))?;
+        let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
         let mapping = given.mapping()?;
         Ok(Parameters { errors_max, is_strict, mapping: (!mapping.is_empty()).then(|| Box::new(mapping)) })
     }
@@ -62,7 +62,7 @@ impl RawParameters {
         if let Some(app) = &self.fixed_app {
             AppId::check(app).map_err(|error| Problem::bad_parameter("fixed_app", error))?;
             if self.app.is_some() {
-                return Err(Problem::bad_parameter("fixed_app", "cannot be given with app"));
+                return Err(Problem::bad_parameter("fixed_app", "cannot be combined with app"));
             }
         }
         let field = |parameter, name: Option<String>| match name {

@@ -21,7 +21,7 @@ pub const STALL_MAX: Duration = Duration::from_secs(15);
 fn reserve(intake: &Intake, bytes: usize, permit: &mut Permit) -> Result<(), Problem> {
     let bytes_max = intake.settings().body_bytes_max;
     if bytes > bytes_max {
-        return Err(errors::too_large(format!("the body has {bytes} bytes, more than {bytes_max}")));
+        return Err(errors::too_large(format!("the body has {bytes} bytes, but the limit is {bytes_max}")));
     }
     permit.grow(bytes).map_err(errors::overloaded)
 }
@@ -43,12 +43,12 @@ pub async fn body(
     let mut collected = intake.buffers().take(length);
     while let Some(frame) = timeout(STALL_MAX, body.frame()).await.map_err(|_| errors::stalled(STALL_MAX))? {
         let frame = frame.map_err(|error| {
-            let detail = format!("the body ended before its time: {error}");
+            let detail = format!("the body is incomplete: {error}");
             Problem::new(StatusCode::BAD_REQUEST, "incomplete_body", detail)
         })?;
         let Ok(data) = frame.into_data() else { continue };
         if collected.len() + data.len() > bytes_max {
-            return Err(errors::too_large(format!("the body has more than {bytes_max} bytes")));
+            return Err(errors::too_large(format!("the body exceeds the limit of {bytes_max} bytes")));
         }
         permit.grow(data.len()).map_err(errors::overloaded)?;
         if collected.is_empty() && length == Some(data.len()) {

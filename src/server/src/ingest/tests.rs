@@ -93,7 +93,7 @@ async fn a_receipt_counts_lines_and_names_the_refused_ones() {
     let body = format!("{GOOD}\n{GOOD}{}", GOOD.replace("2026-11-22T11", "2026-11-22T25"));
     let seen = Site::new().post_lines(body).await;
     assert_eq!(seen.status, StatusCode::OK);
-    let message = "timestamp must be RFC 3339 with a zone, or a number of s, ms, us or ns since 1970 UTC";
+    let message = "timestamp must be an RFC 3339 string with a time zone, or a Unix time in s, ms, us or ns";
     let error = json!({"line": 4, "code": "bad_timestamp", "field": "timestamp", "message": message});
     let partition = hourmark_model::domain::slot_of("checkout") % PARTITIONS;
     let token = format!("{partition}.10");
@@ -336,7 +336,7 @@ async fn a_full_disk_and_a_wrong_clock_are_told_at_once_with_what_to_do() {
         let seen = site.post_lines(GOOD).await;
         assert_eq!(seen.refusal(), (503, code.to_owned()));
         assert!(seen.headers.contains_key(header::RETRY_AFTER));
-        assert!(seen.json()["detail"].as_str().unwrap().contains("is safe"));
+        assert!(seen.json()["detail"].as_str().unwrap().contains("is safe to retry"));
         assert_eq!(begin.elapsed(), Duration::ZERO);
         assert_eq!(site.metrics.clock_skew.get(), u64::from(code == "clock_skew"));
     }

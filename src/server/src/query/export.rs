@@ -50,34 +50,37 @@ const EXPORTS_MAX: usize = 4;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct ExportParameters {
-    /// `csv` (default), `ndjson` or `parquet`.
+    /// The file format: `csv` (default), `ndjson` or `parquet`.
     #[param(pattern = "^(csv|ndjson|parquet)$")]
     format: Option<String>,
-    /// Only this app.
+    /// Export only this app.
     app_id: Option<String>,
-    /// Only apps whose names begin with this.
+    /// Filter apps by name prefix.
     prefix: Option<String>,
-    /// Only apps whose names have this in them; ASCII letters in either case.
+    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     contains: Option<String>,
-    /// `total` (default): one row an app. Or one for each `hour`, `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps
-    /// quarters; at most 2500 of them.
+    /// With `total` (default), the export has one row per app. Otherwise, it has one row per app and `hour`, `day`,
+    /// `week` (starting on Monday), `month`, or `15m` if 15-minute resolution is enabled. A range can have up to 2500
+    /// steps.
     #[param(pattern = "^(total|15m|hour|day|week|month)$")]
     step: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     q: Option<String>,
-    /// Count the events that took less than so many ms.
+    /// Count the events that took less than this number of milliseconds.
     #[param(example = "300")]
     below: Option<String>,
-    /// Give the Apdex for a target of so many ms.
+    /// Compute the Apdex score for this target, in milliseconds.
     #[param(example = "300")]
     apdex: Option<String>,
-    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
+    /// faster than `below`.
     slo: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     after: Option<String>,
 }
 
@@ -109,10 +112,10 @@ pub fn routes(query: Query) -> Router {
     Router::new().route("/v1/export", get(export)).with_state((query, Arc::new(Semaphore::new(EXPORTS_MAX))))
 }
 
-/// A row for each app that has events in a range, or for each app and step, as a file.
+/// Exports a file with one row per app, or one row per app and step.
 ///
-/// The rows of an app are together, oldest first; the apps are in no order. They are sent as they are read: a body that breaks off is not
-/// whole.
+/// The rows of an app are consecutive, oldest first. Apps are unordered, and apps without events in the time range are
+/// omitted. The rows are streamed, so an aborted response is incomplete.
 #[utoipa::path(
     get,
     path = "/v1/export",
@@ -121,12 +124,13 @@ pub fn routes(query: Query) -> Router {
     responses(
         (
             status = 200,
-            description = "The rows. A line of NDJSON is a `Point` with `app_id`. The header `Hourmark-Range` has the range as JSON, \
-                           `Hourmark-Cut` the `Cut` if there is one, and `Hourmark-As-Of` the `as_of` of a local answer",
+            description = "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` \
+                           contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
+                           rounded, and `Hourmark-As-Of` contains the `as_of` of a local query",
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, no answer in time, too many exports at once, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, too many exports are running, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn export(
@@ -140,10 +144,13 @@ async fn export(
     let response = async {
         let export = Export::parse(&query, &caller, read_parameters(&uri)?)?;
         if version == Version::HTTP_10 {
-            let why = "HTTP/1.0 cannot tell an export that broke off from a whole one: use 1.1 (nginx: proxy_http_version 1.1)";
+            let why = "exports require HTTP/1.1 or later, because HTTP/1.0 cannot signal an incomplete response (for \
+                       nginx, set proxy_http_version 1.1)";
             return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
         }
-        let busy = |_| to_problem(&Error::Unavailable(format!("this node sends {EXPORTS_MAX} exports already")));
+        let busy = |_| {
+            to_problem(&Error::Unavailable(format!("this node is already running {EXPORTS_MAX} exports: retry later")))
+        };
         let place = places.try_acquire_owned().map_err(busy)?;
         export.begin(&query, place).await.map_err(|error| to_problem(&error))
     };
@@ -197,7 +204,7 @@ impl Export {
                 Ok::<_, Error>(Some((Bytes::from(bytes), (pages, file, place))))
             }
         });
-        let parts = parts.inspect_err(|error| tracing::warn!(%error, "query: an export broke off"));
+        let parts = parts.inspect_err(|error| tracing::warn!(%error, "export aborted"));
         let is_local = matches!(self.consistency, Consistency::Local(_));
         let headers = [
             ("content-type", Some(self.format.media_type().to_owned())),

@@ -86,7 +86,7 @@ fn describe_apps_by_parameter(openapi: &mut utoipa::openapi::OpenApi) {
             _ => None,
         })?;
         app_id.parameter_in = ParameterIn::Query;
-        app_id.description = Some("The app, percent-encoded; any id, also `.` and `..`".to_owned());
+        app_id.description = Some("The app, percent-encoded. Any ID works here, including `.` and `..`".to_owned());
         Some((format!("/v1{path}"), item))
     });
     let by_parameter: Vec<_> = by_parameter.collect();
@@ -98,11 +98,19 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
     let if_none_match = ParameterBuilder::new()
         .name("If-None-Match")
         .parameter_in(ParameterIn::Header)
-        .description(Some("`ETag`s that the client has the answers of: `304` if one of them is still right"))
+        .description(Some(
+            "The `ETag`s of responses that the client has cached. If one is still current, the status is `304`",
+        ))
         .schema(Some(ObjectBuilder::new().schema_type(Type::String)))
         .build();
-    let tag = description::header(Type::String, "Equal as long as the answer is; weak where `as_of` is told");
-    let cache = description::header(Type::String, "`no-cache`: keep it, and ask with `If-None-Match`");
+    let tag = description::header(
+        Type::String,
+        "Changes when the result changes. The tag is weak if the response has `as_of`",
+    );
+    let cache = description::header(
+        Type::String,
+        "`no-cache`: clients can cache the response, but must revalidate it with `If-None-Match`",
+    );
     for operation in description::operations(openapi) {
         operation.parameters.get_or_insert_default().push(RefOr::T(if_none_match.clone()));
         for answer in description::answers(operation, &["200", "304"]) {
@@ -110,8 +118,8 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
             answer.headers.insert("Cache-Control".to_owned(), cache.clone());
         }
         for answer in description::answers(operation, &["200"]) {
-            answer.description += ". With `Accept: text/csv` as CSV, with `next` and `as_of` in the headers `Hourmark-Next` and \
-                                   `Hourmark-As-Of`";
+            answer.description += ". With `Accept: text/csv`, the response is CSV, and `next` and `as_of` are in the \
+                                   headers `Hourmark-Next` and `Hourmark-As-Of`";
         }
     }
 }
@@ -138,7 +146,7 @@ fn app(caller: &Caller, path: Option<String>, parameter: Option<String>) -> Resu
             Ok(app)
         }
         (None, None) => Err(Problem::bad_parameter("app_id", "is missing")),
-        (Some(_), Some(_)) => Err(Problem::bad_parameter("app_id", "stands in the path already")),
+        (Some(_), Some(_)) => Err(Problem::bad_parameter("app_id", "is already set in the path")),
     }
 }
 
@@ -154,28 +162,28 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 #[openapi(
     paths(apps, hours, hour, summary, top::top, series::series),
     components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
-    tags((name = "query", description = "Rollups of apps and hours"))
+    tags((name = "query", description = "Querying response time statistics"))
 )]
 struct Api;
 
 type PathOf<T> = Result<Path<T>, PathRejection>;
 
-/// The rollup of one app and hour.
+/// Returns the rollup of one app and hour.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/hours/{hour}",
     tag = "query",
     params(
         ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
-        ("hour" = String, Path, description = "The hour, UTC", example = "2026-11-22T20"),
+        ("hour" = String, Path, description = "The hour, in UTC", example = "2026-11-22T20"),
         HourParameters
     ),
     responses(
         (status = 200, description = "The rollup", body = HourResponse),
-        (status = 304, description = "The rollup is still the one of If-None-Match"),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn hour(
@@ -201,9 +209,9 @@ async fn hour(
     }
 }
 
-/// The rollups of an app's hours in a range, oldest first, page by page.
+/// Lists the hourly rollups of an app in a time range.
 ///
-/// Hours without events are left out.
+/// The result is paginated, oldest hour first. Hours without events are omitted.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/hours",
@@ -211,10 +219,10 @@ async fn hour(
     params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), HoursParameters),
     responses(
         (status = 200, description = "A page of rollups", body = HoursResponse),
-        (status = 304, description = "The page is still the one of If-None-Match"),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn hours(
@@ -248,7 +256,7 @@ async fn hours(
     exchange.finish(response.await)
 }
 
-/// One rollup of all of an app's events in a range of hours.
+/// Merges an app's events in a time range into one rollup.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/summary",
@@ -256,10 +264,10 @@ async fn hours(
     params(("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"), SummaryParameters),
     responses(
         (status = 200, description = "The rollup of the range", body = SummaryResponse),
-        (status = 304, description = "The rollup is still the one of If-None-Match"),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_app` or `no_events`", body = NotFound, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, or no answer in time", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn summary(
@@ -307,7 +315,9 @@ async fn summary(
     exchange.finish(response.await)
 }
 
-/// The apps that have events, by name, page by page.
+/// Lists the apps that have events.
+///
+/// The result is paginated and sorted by name.
 #[utoipa::path(
     get,
     path = "/v1/apps",
@@ -315,9 +325,9 @@ async fn summary(
     params(AppsParameters),
     responses(
         (status = 200, description = "A page of apps", body = AppsResponse),
-        (status = 304, description = "The page is still the one of If-None-Match"),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, no answer in time, or no room for large answers", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
@@ -349,7 +359,7 @@ fn consistency(query: &Query, consistency: Option<&str>, after: Option<&str>) ->
     match token.and_then(|token| query.foreign_partition(&token)) {
         Some(partition) => Err(InvalidParameter::new(
             "after",
-            format!("partition {partition} is not in this cluster: a token of another one"),
+            format!("the token is from another cluster: this cluster has no partition {partition}"),
         )),
         None => Ok(parsed),
     }

@@ -88,7 +88,8 @@ async fn label_values(State(api): State<Api>, name: Result<Path<String>, PathRej
 }
 
 fn metadata(form: &Form) -> Result<String, Error> {
-    let distribution = (DISTRIBUTION, "gaugehistogram", "All response times of the window, for histogram_quantile.");
+    let distribution =
+        (DISTRIBUTION, "gaugehistogram", "Distribution of the response times in the window, for histogram_quantile.");
     let all = METRICS.iter().map(|metric| (metric.name, metric.type_name(), metric.help)).chain([distribution]);
     let wanted = all.filter(|(name, ..)| form.get("metric").is_none_or(|wanted| wanted == *name));
     let described =

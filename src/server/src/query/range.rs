@@ -35,8 +35,8 @@ const HOURS: Route = Route {
     path: "/v1/apps/{app_id}/hours",
     before: "limit",
     unit: "Hours",
-    from_default: "all",
-    to_default: "all",
+    from_default: "no limit",
+    to_default: "no limit",
     tz_note: "",
 };
 
@@ -57,10 +57,10 @@ const ROUTES: [Route; 5] = [
         path: "/v1/top",
         before: "prefix",
         from_default: "an hour before `to`",
-        to_default: "now, or all with `from`",
+        to_default: "now, or no limit if `from` is set",
         ..SERIES
     },
-    Route { path: "/v1/export", tz_note: " The times of rows are UTC all the same.", ..SERIES },
+    Route { path: "/v1/export", tz_note: " The times in the rows are always in UTC.", ..SERIES },
 ];
 
 /// Adds the range parameters to each route of `openapi` that takes them.
@@ -171,9 +171,9 @@ mod tests {
     #[test]
     fn the_first_unknown_or_repeated_parameter_is_reported() {
         for (query, name, reason) in [
-            ("x=1&to=now&to=now", "x", "is not known here"),
-            ("to=&to=now&x=1", "to", "is given more than once"),
-            ("q=1&q=1&tz=UTC&tz=UTC", "q", "is given more than once"),
+            ("x=1&to=now&to=now", "x", "unknown parameter"),
+            ("to=&to=now&x=1", "to", "must not be repeated"),
+            ("q=1&q=1&tz=UTC&tz=UTC", "q", "must not be repeated"),
         ] {
             assert_eq!(read(query).err(), Some(Problem::bad_parameter(name, reason)), "{query}");
         }

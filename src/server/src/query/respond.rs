@@ -171,18 +171,18 @@ pub fn app_error_response(error: Error, app: &AppId, cut: Option<Cut>) -> Respon
     let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
     let app = app.as_str();
     let mut detail = match (&as_of, is_known) {
-        (None, false) => format!("no event of the app {app:?} has been taken"),
-        (None, true) => format!("the app {app:?} has no events there"),
+        (None, false) => format!("no events for app {app:?}"),
+        (None, true) => format!("no events for app {app:?} in this time range"),
         (Some(_), _) => format!(
-            "this node's stored rollups have none of the app {app:?}{} yet; give the token of a write as `after` to \
-             wait for it, or ask with the default consistency",
-            if is_known { " there" } else { "" }
+            "this node has not stored any events for app {app:?}{} yet: use the default consistency, or pass the \
+             token of a write as `after` to wait for that write",
+            if is_known { " in this time range" } else { "" }
         ),
     };
     if let Some(Cut { answered: Times { from, to }, window, .. }) = cut.filter(|_| is_known) {
         detail += &match from == to {
-            true => format!("; it is read in windows of {window}, and none begins in this range: widen it"),
-            false => format!("; it is read in windows of {window}, from {from} to {to}"),
+            true => format!("; the resolution is {window}, and no window starts in this range: use a wider range"),
+            false => format!("; the range was rounded to {window} windows, from {from} to {to}"),
         };
     }
     let problem = Problem::new(StatusCode::NOT_FOUND, if is_known { "no_events" } else { "unknown_app" }, detail);
@@ -192,15 +192,19 @@ pub fn app_error_response(error: Error, app: &AppId, cut: Option<Cut>) -> Respon
 /// The refusal of any question.
 pub fn to_problem(error: &Error) -> Problem {
     match error {
-        Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}; ask for a shorter range")),
+        Error::TooManyHours(_) => Problem::bad_parameter("to", format!("{error}: use a shorter range")),
         Error::InvalidParameter(invalid) => invalid.clone().into(),
         Error::Promql(PromqlError::BadData(why)) => Problem::new(StatusCode::BAD_REQUEST, "bad_data", why),
         Error::Promql(PromqlError::Execution(why)) => Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "execution", why),
         Error::TimedOut(_) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", error.to_string()),
         Error::Unavailable(reason) => Problem::unavailable(reason.clone(), RETRY_AFTER),
         other => {
-            tracing::error!(error = %other, "query: a replica failed to answer");
-            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "a replica failed to answer; its log says why")
+            tracing::error!(error = %other, "query failed with an internal error");
+            Problem::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "internal",
+                "the query failed with an internal error: see the node's log for the cause",
+            )
         }
     }
 }
@@ -211,13 +215,13 @@ impl From<InvalidParameter> for Problem {
     }
 }
 
-/// The refusal of a question that finds no events.
+/// The error response to a query that finds no events.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, utoipa::ToSchema)]
 pub struct NotFound {
-    /// With the code `unknown_app` or `no_events`.
+    /// The error, with the code `unknown_app` or `no_events`.
     #[serde(flatten)]
     pub problem: Problem,
-    /// How far this node's replica is; only with `consistency=local`.
+    /// How current this node's replica is. Present only with `consistency=local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub as_of: Option<AsOf>,

@@ -28,45 +28,50 @@ use utoipa::IntoParams;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct SeriesParameters {
-    /// The app. Without it, all that `prefix` and `contains` select are merged.
+    /// The app. If omitted, all apps that match `prefix` and `contains` are merged.
     #[param(example = "checkout")]
     pub app_id: Option<String>,
-    /// Only apps whose names begin with this.
+    /// Filter apps by name prefix.
     pub prefix: Option<String>,
-    /// Only apps whose names have this in them; ASCII letters in either case.
+    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     pub contains: Option<String>,
-    /// `hour` (default), `day`, `week` (from Monday), `month`, or `15m` where the cluster keeps quarters. At most 2500 of them.
+    /// The interval between points: `hour` (default), `day`, `week` (starting on Monday), `month`, or `15m` if
+    /// 15-minute resolution is enabled. A range can have up to 2500 steps.
     #[param(pattern = "^(15m|hour|day|week|month)$")]
     pub step: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// Count the events that took less than so many ms.
+    /// Count the events that took less than this number of milliseconds.
     #[param(example = "300")]
     pub below: Option<String>,
-    /// Give the Apdex for a target of so many ms.
+    /// Compute the Apdex score for this target, in milliseconds.
     #[param(example = "300")]
     pub apdex: Option<String>,
-    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
+    /// faster than `below`.
     pub slo: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
-/// The numbers of one app, or of several as one, for each hour, local day, week or month of a range.
+/// Returns a time series of one app, or of several apps merged.
+///
+/// The series has one point per step. Days, weeks and months follow the time zone `tz`.
 #[utoipa::path(
     get,
     path = "/v1/series",
     tag = "query",
     params(SeriesParameters),
     responses(
-        (status = 200, description = "The steps that have events", body = SeriesResponse),
-        (status = 304, description = "The answer is still the one of If-None-Match"),
+        (status = 200, description = "One point for each step that has events", body = SeriesResponse),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
@@ -112,7 +117,7 @@ pub fn apps(
 ) -> Result<Vec<AppFilter>, Problem> {
     match app_id {
         Some(_) if prefix.is_some() || part.is_some() => {
-            Err(Problem::bad_parameter("app_id", "goes without `prefix` and `contains`"))
+            Err(Problem::bad_parameter("app_id", "cannot be combined with `prefix` or `contains`"))
         }
         Some(_) => Ok(vec![AppFilter::named(&app(caller, None, app_id)?)]),
         None => Ok(filters(caller.0.scope(), &request::parse_prefix(prefix)?, &request::parse_part(part)?)),

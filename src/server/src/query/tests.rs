@@ -515,7 +515,7 @@ async fn a_leader_that_is_far_behind_is_not_asked_again() {
     fake.set_leaders(Leaders::Send(encode_response(&Err(behind))));
     let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
     assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
-    assert!(seen.json().to_string().contains("7000000 events left, and needs about 40 s"));
+    assert!(seen.json().to_string().contains("needs about 40 s to aggregate 7000000 more events"));
 }
 
 fn version() -> Version {

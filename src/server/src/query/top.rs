@@ -37,44 +37,47 @@ const CURVES_MAX: usize = 200;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct TopParameters {
-    /// Only apps whose names begin with this.
+    /// Filter apps by name prefix.
     pub prefix: Option<String>,
-    /// Only apps whose names have this in them; ASCII letters in either case.
+    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     pub contains: Option<String>,
-    /// `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99` (default), `below`, `apdex` or `name`. With
-    /// `compare` also the ratio of a figure to the earlier one: `p95_change`.
+    /// The statistic to rank by: `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99`
+    /// (default), `below`, `apdex` or `name`. With `compare`, append `_change` to rank by the ratio to the earlier
+    /// value, as in `p95_change`.
     #[param(example = "p95")]
     pub by: Option<String>,
-    /// `desc` or `asc`. Default: the worst first, and names from A.
+    /// The sort order: `desc` or `asc`. By default, the worst app comes first, and names are in ascending order.
     #[param(pattern = "^(asc|desc)$")]
     pub order: Option<String>,
-    /// How many apps; with `curve` at most 200. `/v1/export` has all.
+    /// The number of apps to return, at most 200 with `curve`. Use `/v1/export` to get all apps.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
     pub limit: Option<String>,
-    /// Leave out apps with fewer events in the range.
+    /// Exclude apps with fewer events in the time range from the ranking.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1_000_000_000)]
     pub count_min: Option<String>,
-    /// Quantiles, 0 to 1, separated by commas; at most 32. Default `0.5,0.9,0.95,0.99`.
+    /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// Count the events that took less than so many ms.
+    /// Count the events that took less than this number of milliseconds.
     #[param(example = "300")]
     pub below: Option<String>,
-    /// Give the Apdex for a target of so many ms.
+    /// Compute the Apdex score for this target, in milliseconds.
     #[param(example = "300")]
     pub apdex: Option<String>,
-    /// Give the error budget for this share of events `below` the limit: `0.999` or `99.9`.
+    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
+    /// faster than `below`.
     pub slo: Option<String>,
-    /// Compare with the same range an `hour`, a `day` or a `week` before.
+    /// Compare with the same time range one `hour`, `day` or `week` earlier.
     #[param(pattern = "^(hour|day|week)$")]
     pub compare: Option<String>,
-    /// Give each app this figure for each of the 24 hours up to the end of the range.
+    /// Add this statistic to each app, for each of the 24 hours up to the end of the time range.
     #[param(example = "p95")]
     pub curve: Option<String>,
-    /// `linearizable` (default) or `local`.
+    /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
-    /// The `token` of a write's answer: with `consistency=local`, waits until the answer includes that write.
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
     pub after: Option<String>,
 }
 
@@ -89,17 +92,19 @@ struct Top {
     consistency: Consistency,
 }
 
-/// The apps that have events in a range, ranked by any figure, and all of them merged.
+/// Ranks apps by a statistic.
+///
+/// The ranking covers the apps that have events in the time range. The response also has their merged total.
 #[utoipa::path(
     get,
     path = "/v1/top",
     tag = "query",
     params(TopParameters),
     responses(
-        (status = 200, description = "The first apps", body = TopResponse),
-        (status = 304, description = "The answer is still the one of If-None-Match"),
+        (status = 200, description = "The top apps", body = TopResponse),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority, no answer in time, or not all nodes are updated", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
@@ -194,13 +199,13 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     let by = given.by.as_deref().unwrap_or("p99");
     let changed = by.strip_suffix("_change");
     if changed.is_some() && given.compare.is_none() {
-        return Err(Problem::bad_parameter("by", "a change needs `compare`: hour, day or week"));
+        return Err(Problem::bad_parameter("by", "ranking by change requires `compare`: hour, day or week"));
     }
     let figure = (by != "name").then(|| measures.parse_statistic("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
         None => matches!(figure, None | Some(Statistic::Below(_) | Statistic::Apdex(_))),
         Some(order @ ("asc" | "desc")) => order == "asc",
-        Some(other) => return Err(Problem::bad_parameter("order", format!("{other:?} is neither asc nor desc"))),
+        Some(other) => return Err(Problem::bad_parameter("order", format!("must be asc or desc, not {other:?}"))),
     };
     let count_min = given.count_min.as_deref().map_or(Some(1), |text| text.parse().ok());
     let count_min = count_min.filter(|count| (1..=1_000_000_000).contains(count));
@@ -211,7 +216,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
         is_change: changed.is_some(),
         is_ascending,
         count_min: count_min
-            .ok_or_else(|| Problem::bad_parameter("count_min", "is not a whole number from 1 to 1000000000"))?,
+            .ok_or_else(|| Problem::bad_parameter("count_min", "must be a whole number from 1 to 1000000000"))?,
         apps_max: request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, apps_max)?,
     })
 }

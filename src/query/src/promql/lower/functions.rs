@@ -10,9 +10,9 @@ use crate::promql::series::{APP, Labels};
 use hourmark_model::domain::{Quantile, Statistic};
 use promql_parser::parser::{Call, Expr};
 
-const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, ln, log2, log10, \
-                         minute, round, scalar, sort, sort_desc, sqrt, time, vector; histogram_ with avg, count, \
-                         fraction, quantile, sum; _over_time with absent, avg, count, last, max, min, present, \
+const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, ln, log2, \
+                         log10, minute, round, scalar, sort, sort_desc, sqrt, time, vector; histogram_* for avg, \
+                         count, fraction, quantile, sum; *_over_time for absent, avg, count, last, max, min, present, \
                          quantile, stddev, stdvar, sum";
 
 impl Lowering {
@@ -80,13 +80,12 @@ impl Lowering {
             ("histogram_avg", []) => Ok(Statistic::Average),
             ("histogram_quantile", [quantile]) => match Quantile::new(self.number(quantile)?) {
                 Some(quantile) => Ok(Statistic::Quantile(quantile)),
-                None => bad("a quantile is a number from 0 to 1: write 0.99 for p99"),
+                None => bad("a quantile must be a number from 0 to 1: use 0.99 for p99"),
             },
             ("histogram_fraction", [from, to]) => match (self.number(from)? <= 0.0, ns(self.number(to)?)) {
                 (true, Some(ns)) => Ok(Statistic::Below(ns)),
-                _ => bad(
-                    "a share is from 0 to so many seconds: for slow events write 1 - histogram_fraction(0, 0.3, ...)",
-                ),
+                _ => bad("histogram_fraction requires a lower bound of 0 and an upper bound in seconds: for the \
+                          fraction of slow events, use 1 - histogram_fraction(0, 0.3, ...)"),
             },
             _ => unsupported(name),
         }
@@ -96,8 +95,8 @@ impl Lowering {
     fn distribution(&mut self, figure: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
         let otherwise = || {
             bad(format!(
-                "histogram_* takes {DISTRIBUTION}, without rate and buckets; sum merges apps and sum_over_time windows: \
-                 write histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d])))"
+                "histogram_* functions require {DISTRIBUTION}, without rate or buckets. Merge apps with sum and \
+                 windows with sum_over_time, as in histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d])))"
             ))
         };
         let (tree, is_total) = match bare(tree) {
@@ -164,12 +163,12 @@ fn function(name: &str, numbers: &[f64]) -> Option<Function> {
 fn unsupported<T>(name: &str) -> Result<T, PromqlError> {
     let instead = match name {
         "rate" | "irate" | "increase" | "resets" => {
-            "these metrics are no counters, but figures of a window. Write sum_over_time(hourmark_responses[1d]) for the \
-             events of a day, and sum_over_time(hourmark_responses[1h]) / 3600 for those of a second"
+            "these metrics are statistics per window, not counters. Use sum_over_time(hourmark_responses[1d]) for \
+             events per day, or sum_over_time(hourmark_responses[1h]) / 3600 for events per second"
         }
-        "delta" | "idelta" | "deriv" | "changes" | "predict_linear" => "write x - x offset 1h for a change",
-        "label_replace" | "label_join" => "name series in Grafana's legend, as {{app_id}}",
-        _ => &format!("these are: {SUPPORTED}"),
+        "delta" | "idelta" | "deriv" | "changes" | "predict_linear" => "use x - x offset 1h to compute a change",
+        "label_replace" | "label_join" => "name the series in Grafana's legend instead, for example with {{app_id}}",
+        _ => &format!("the supported functions are {SUPPORTED}"),
     };
     bad(format!("{name} is not supported: {instead}"))
 }

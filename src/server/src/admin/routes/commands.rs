@@ -21,7 +21,7 @@ pub struct DryRun {
 pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     let pairs = uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
     match pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).find(|(_, value)| value.is_empty()) {
-        Some((name, _)) => Err(Problem::bad_parameter(name, "has no value")),
+        Some((name, _)) => Err(Problem::bad_parameter(name, "must not be empty")),
         None => read_parameters(uri),
     }
 }
@@ -34,7 +34,7 @@ pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
     let producer = key.and_then(|key| ProducerId::new(&format!(" {key}")));
     producer
         .map(Some)
-        .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "takes 1 to 200 printable ASCII characters"))
+        .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "must have 1 to 200 printable ASCII characters"))
 }
 
 /// Erases the selection, or only counts it.

@@ -37,7 +37,7 @@ pub fn erase_endpoints(eraser: Arc<dyn Eraser>) -> Endpoints {
 #[derive(OpenApi)]
 #[openapi(
     paths(erase_app, erase_apps, erase_ranges, settings::settings, settings::change_settings),
-    tags((name = "erase", description = "Erasing hours, and how long they are kept"))
+    tags((name = "erase", description = "Erasing data, retention and time resolution"))
 )]
 struct Api;
 
@@ -59,22 +59,22 @@ struct AppsParameters {
     dry_run: Option<String>,
 }
 
-/// Erases an app, or some of its hours.
+/// Erases an app, or a time range of an app.
 ///
-/// All events that were acked before the request go, and none that are sent after its answer.
+/// All events that were acknowledged before the request are erased. Events that are sent after the response are kept.
 #[utoipa::path(delete, path = "/v1/apps/{app_id}", tag = "erase",
     params(
         ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
-        ("from" = Option<String>, Query, description = "The start of the first hour"),
-        ("to" = Option<String>, Query, description = "The end of the last hour"),
-        ("dry_run" = Option<bool>, Query, description = "Only count"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+        ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
+        ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
+        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
+        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn erase_app(
@@ -94,21 +94,21 @@ async fn erase_app(
     give(&*eraser, Selection::Named([(app, vec![hours])].into()), dry_run, key).await.map(Json)
 }
 
-/// Erases the apps that have a prefix, or some hours of all apps.
+/// Erases all apps with a name prefix, or a time range of all apps.
 #[utoipa::path(delete, path = "/v1/apps", tag = "erase",
     params(
-        ("prefix" = Option<String>, Query, description = "Apps whose names begin so"),
-        ("all" = Option<bool>, Query, description = "All apps, instead of a prefix"),
-        ("from" = Option<String>, Query, description = "The start of the first hour"),
-        ("to" = Option<String>, Query, description = "The end of the last hour"),
-        ("dry_run" = Option<bool>, Query, description = "Only count"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+        ("prefix" = Option<String>, Query, description = "Select the apps whose names start with this prefix"),
+        ("all" = Option<bool>, Query, description = "Select all apps. Use this instead of `prefix`"),
+        ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
+        ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
+        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
+        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn erase_apps(
@@ -120,11 +120,11 @@ async fn erase_apps(
 ) -> Result<Json<EraseResponse>, Problem> {
     let AppsParameters { prefix, all, from, to, dry_run } = commands::parameters(&uri)?;
     if prefix.is_some() == flag("all", all.as_deref())? {
-        return Err(Problem::bad_parameter("prefix", "give either a prefix, or all=true"));
+        return Err(Problem::bad_parameter("prefix", "set either a prefix or all=true"));
     }
     let prefix = prefix.unwrap_or_default();
     if prefix.len() > APP_ID_BYTES_MAX {
-        return Err(Problem::bad_parameter("prefix", "is longer than any app id"));
+        return Err(Problem::bad_parameter("prefix", "is longer than the maximum length of an app ID"));
     }
     let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_prefix(&prefix)?;
@@ -132,17 +132,17 @@ async fn erase_apps(
     give(&*eraser, Selection::Prefix(prefix, hours), dry_run, key).await.map(Json)
 }
 
-/// Erases hours of many apps, whatever their names are.
+/// Erases a list of time ranges of any apps.
 #[utoipa::path(post, path = "/v1/erase", tag = "erase", request_body = EraseRequest,
     params(
-        ("dry_run" = Option<bool>, Query, description = "Only count"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Equal requests with the same key erase once")
+        ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
     responses(
-        (status = 200, description = "What was erased, which may be nothing", body = EraseResponse),
+        (status = 200, description = "The counts of erased data, which may be zero", body = EraseResponse),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: it may have been done or not", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the data may or may not have been erased", body = Problem, content_type = "application/problem+json")
     )
 )]
 async fn erase_ranges(
@@ -156,7 +156,10 @@ async fn erase_ranges(
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {
-        return Err(Problem::bad_parameter("ranges", format!("are more than {RANGES_MAX}: send them in parts")));
+        return Err(Problem::bad_parameter(
+            "ranges",
+            format!("must have at most {RANGES_MAX} entries: split them into several requests"),
+        ));
     }
     let mut apps: BTreeMap<AppId, Vec<Range<Hour>>> = BTreeMap::new();
     for range in ranges {
@@ -190,15 +193,15 @@ fn app(name: &str) -> Result<AppId, Problem> {
 fn hours(from: Option<String>, to: Option<String>) -> Result<Range<Hour>, Problem> {
     let start = from.map_or(Ok(Hour(0)), |from| border("from", &from))?;
     let end = to.map_or(Ok(Hour(u32::MAX)), |to| border("to", &to))?;
-    if start < end { Ok(start..end) } else { Err(Problem::bad_parameter("to", "does not lie after from")) }
+    if start < end { Ok(start..end) } else { Err(Problem::bad_parameter("to", "must be after `from`")) }
 }
 
 /// A time within an hour is refused: rounding it either way would erase or keep what was not meant.
 fn border(name: &str, text: &str) -> Result<Hour, Problem> {
     let why = match Hour::parse_border(text) {
         Some(time) if time.hour().start() == time => return Ok(time.hour()),
-        Some(time) => format!("only whole hours can be erased: say {} or {}", time.hour(), time.hour().end().hour()),
-        None => format!("{text:?} is no time like 2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z"),
+        Some(time) => format!("only whole hours can be erased: use {} or {}", time.hour(), time.hour().end().hour()),
+        None => format!("{text:?} is not a time such as 2026-11-22, 2026-11-22T20 or 2026-11-22T20:00:00Z"),
     };
     Err(Problem::bad_parameter(name, why))
 }

@@ -13,18 +13,21 @@ use utoipa::IntoParams;
 /// Each app has 15 series. The description of the parameter names this number.
 const APPS_MAX: usize = 1000;
 
-/// The parameters of a scrape. Others are passed over: scrapers and proxies add their own.
+/// The parameters of a scrape. Unknown parameters are ignored, because scrapers and proxies add their own.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct Parameters {
-    /// Add the figures of so many apps: those with the most events in the running window. Every node gives the same ones.
+    /// Add the statistics of this many apps, starting with the app that has the most events in the current window.
+    /// Every node returns the same apps.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     apps: Option<String>,
-    /// With `apps`: only apps whose names begin with this.
+    /// Filter the apps that `apps` adds by name prefix.
     prefix: Option<String>,
 }
 
-/// All metrics of this node, as Prometheus text, or as OpenMetrics text if `Accept` prefers it.
+/// Returns this node's metrics.
+///
+/// The format is Prometheus text, or OpenMetrics if the `Accept` header prefers it.
 #[utoipa::path(get, path = "/metrics", tag = "operation", params(Parameters), responses(
     (status = 200, description = "Prometheus text 0.0.4 or OpenMetrics 1.0", content(
         (String = "text/plain"),
@@ -38,7 +41,7 @@ pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderM
     let apps = match apps.map(|text| text.parse()) {
         None => String::new(),
         Some(Ok(count @ 1..=APPS_MAX)) => admin.source.busiest_apps(&prefix.unwrap_or_default(), count).await,
-        Some(_) => return Err(Problem::bad_parameter("apps", format!("is not a number from 1 to {APPS_MAX}"))),
+        Some(_) => return Err(Problem::bad_parameter("apps", format!("must be a whole number from 1 to {APPS_MAX}"))),
     };
     admin.metrics.board.show(admin.source.figures().await);
     Ok(metrics_answer(&headers, &admin.metrics, &apps))

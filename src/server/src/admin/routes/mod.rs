@@ -54,11 +54,11 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
 #[openapi(
     paths(health, readiness, metrics::metrics_text, cluster, digest, quarantine, quarantined_entry,
         nodes::remove, nodes::drain, nodes::undrain),
-    tags((name = "operation", description = "What operators ask of a node"))
+    tags((name = "operation", description = "Health checks, monitoring and cluster administration"))
 )]
 struct Api;
 
-/// A state in one word.
+/// The result of a health or readiness check.
 #[derive(Debug, Serialize, ToSchema)]
 #[schema(as = StateAnswer)]
 struct StateResponse {
@@ -67,17 +67,17 @@ struct StateResponse {
     status: &'static str,
 }
 
-/// Whether the process is alive.
+/// Checks whether the process is running.
 #[utoipa::path(get, path = "/healthz", tag = "operation", responses(
-    (status = 200, description = "It does", body = StateResponse)
+    (status = 200, description = "The process is running", body = StateResponse)
 ))]
 async fn health() -> Json<StateResponse> {
     Json(StateResponse { status: "ok" })
 }
 
-/// Whether this node serves reads and writes.
+/// Checks whether this node can serve reads and writes.
 #[utoipa::path(get, path = "/readyz", tag = "operation", responses(
-    (status = 200, description = "It does", body = StateResponse),
+    (status = 200, description = "The node is ready", body = StateResponse),
     (status = 503, description = "`not_ready`, with the reason", body = Problem, content_type = "application/problem+json")
 ))]
 async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Problem> {
@@ -87,7 +87,7 @@ async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Pr
     }
 }
 
-/// The cluster, as this node knows it.
+/// Returns the state of the cluster, as seen by this node.
 #[utoipa::path(get, path = "/v1/cluster", tag = "operation", responses(
     (status = 200, description = "Nodes, partitions and settings", body = ClusterResponse)
 ))]
@@ -134,11 +134,11 @@ fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionRe
     }
 }
 
-/// Digests of this node's replicas.
+/// Returns the digests of this node's replicas.
 ///
 /// Replicas with the same consumed offset must have the same digest.
 #[utoipa::path(get, path = "/v1/digest", tag = "operation", responses(
-    (status = 200, description = "By partition", body = DigestResponse),
+    (status = 200, description = "The digests, sorted by partition", body = DigestResponse),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
 async fn digest(State(admin): State<Admin>) -> Result<Json<DigestResponse>, Problem> {
@@ -146,9 +146,9 @@ async fn digest(State(admin): State<Admin>) -> Result<Json<DigestResponse>, Prob
     Ok(Json(DigestResponse { node_id: admin.source.status().node.0, partitions }))
 }
 
-/// The entries that could not be aggregated.
+/// Lists the log entries that could not be aggregated.
 #[utoipa::path(get, path = "/v1/quarantine", tag = "operation", responses(
-    (status = 200, description = "By partition and offset", body = QuarantineResponse),
+    (status = 200, description = "The entries, sorted by partition and offset", body = QuarantineResponse),
     (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
 ))]
 async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineResponse>, Problem> {
@@ -156,14 +156,14 @@ async fn quarantine(State(admin): State<Admin>) -> Result<Json<QuarantineRespons
     Ok(Json(QuarantineResponse { entries }))
 }
 
-/// The bytes of an entry that could not be aggregated.
+/// Returns the bytes of a log entry that could not be aggregated.
 #[utoipa::path(get, path = "/v1/quarantine/{partition}/{offset}", tag = "operation",
     params(
         ("partition" = u16, Path, description = "The partition"),
-        ("offset" = u64, Path, description = "Where it stood in the log")
+        ("offset" = u64, Path, description = "The entry's offset in the log")
     ),
     responses(
-        (status = 200, description = "The entry as it stood in the log", body = Binary, content_type = "application/octet-stream"),
+        (status = 200, description = "The entry as it was stored in the log", body = Binary, content_type = "application/octet-stream"),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`not_found`", body = Problem, content_type = "application/problem+json"),
         (status = 500, description = "`internal`: a replica cannot be read", body = Problem, content_type = "application/problem+json")
@@ -192,13 +192,17 @@ fn number<T: FromStr<Err = ParseIntError>>(name: &str, text: &str) -> Result<Opt
     match text.parse() {
         Ok(number) => Ok(Some(number)),
         Err(_) if text.bytes().all(|byte| byte.is_ascii_digit()) => Ok(None),
-        Err(_) => Err(Problem::bad_parameter(name, format!("{text:?} is not a whole number from 0 on"))),
+        Err(_) => Err(Problem::bad_parameter(name, format!("{text:?} is not a non-negative integer"))),
     }
 }
 
 fn unreadable(reason: String) -> Problem {
-    tracing::error!(%reason, "admin: a replica cannot be read");
-    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "a replica cannot be read; the log says why")
+    tracing::error!(%reason, "cannot read a replica");
+    Problem::new(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "internal",
+        "cannot read a replica: see the node's log for the cause",
+    )
 }
 
 #[cfg(test)]

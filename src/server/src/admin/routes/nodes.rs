@@ -20,16 +20,16 @@ struct Removal {
 
 /// Moves all replicas of a node to other nodes.
 ///
-/// The node stays a member and keeps serving meanwhile. It is drained when `GET /v1/cluster` no longer lists it in the
-/// `voters` and `learners` of any partition.
+/// The node stays in the cluster and keeps serving requests. Draining is complete when `GET /v1/cluster` no longer
+/// lists the node in the `voters` or `learners` of any partition.
 #[utoipa::path(put, path = "/v1/nodes/{id}/drain", tag = "operation",
-    params(("id" = u64, Path, description = "The node's number")),
+    params(("id" = u64, Path, description = "The node's ID")),
     responses(
-        (status = 200, description = "Decided: nothing is placed on it any more", body = NodeChange),
+        (status = 200, description = "Draining has started, and the node gets no new replicas", body = NodeChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`last_node`: no other node could take its replicas", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+        (status = 409, description = "`last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn drain(
@@ -40,14 +40,14 @@ pub(super) async fn drain(
     set_draining(&admin, &audit, node(path)?, true).await
 }
 
-/// Ends the draining of a node: it gets replicas again.
+/// Cancels the draining of a node, so that the node gets replicas again.
 #[utoipa::path(delete, path = "/v1/nodes/{id}/drain", tag = "operation",
-    params(("id" = u64, Path, description = "The node's number")),
+    params(("id" = u64, Path, description = "The node's ID")),
     responses(
-        (status = 200, description = "Decided: it gets replicas again", body = NodeChange),
+        (status = 200, description = "The node gets replicas again", body = NodeChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn undrain(
@@ -58,21 +58,22 @@ pub(super) async fn undrain(
     set_draining(&admin, &audit, node(path)?, false).await
 }
 
-/// Removes a node for good: it stops, and its data directory can never join the cluster again.
+/// Removes a node permanently.
 ///
-/// A node that still has replicas is refused unless `force=true`. Its replicas are then created again from the other ones.
-/// So never remove more than a minority of a partition's nodes by force.
+/// The node stops, and its data directory can never join the cluster again. If the node still has replicas, the request
+/// is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining ones, so never force the
+/// removal of more than a minority of a partition's nodes.
 #[utoipa::path(delete, path = "/v1/nodes/{id}", tag = "operation",
     params(
-        ("id" = u64, Path, description = "The node's number"),
-        ("force" = Option<bool>, Query, description = "Also if it still holds something")
+        ("id" = u64, Path, description = "The node's ID"),
+        ("force" = Option<bool>, Query, description = "Remove the node even if it still has replicas")
     ),
     responses(
-        (status = 200, description = "Decided: it has left, or had left before", body = NodeChange),
+        (status = 200, description = "The node was removed, by this request or an earlier one", body = NodeChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`holds_partitions`: drain it first; `last_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: no majority", body = Problem, content_type = "application/problem+json")
+        (status = 409, description = "`holds_partitions`: drain the node first; `last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn remove(
@@ -91,8 +92,8 @@ pub(super) async fn remove(
     let is_member = status.nodes.iter().any(|node| node.id == id);
     if is_member && held > 0 && !force {
         let detail = format!(
-            "node {id} holds, or may hold, {held} of {} partitions: drain it first (hourmark drain {id}), or force it away \
-             if it is lost",
+            "node {id} may still have replicas of {held} of {} partitions: drain it first (hourmark drain {id}), or \
+             add --force (force=true) if the node is lost",
             status.partitions.len()
         );
         return Err(Problem::new(StatusCode::CONFLICT, "holds_partitions", detail));
@@ -129,6 +130,6 @@ fn unknown_node(id: impl std::fmt::Display) -> Problem {
 }
 
 fn last_node(id: NodeId) -> Problem {
-    let detail = format!("node {id} is the last one that takes partitions: let another one join first");
+    let detail = format!("node {id} is the last node that can hold replicas: add another node first");
     Problem::new(StatusCode::CONFLICT, "last_node", detail)
 }

@@ -16,25 +16,25 @@ use std::time::Duration;
 /// An old event may have to be compared with each of them.
 const PREFIXES_MAX: usize = 256;
 
-/// How long hours are kept, and whether they have quarters.
+/// Returns the retention and time resolution settings.
 #[utoipa::path(get, path = "/v1/settings", tag = "erase", responses(
-    (status = 200, description = "As far as this node knows them", body = Settings)
+    (status = 200, description = "The settings that this node knows", body = Settings)
 ))]
 pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Settings> {
     Json(written(&eraser.expiry(), eraser.window()))
 }
 
-/// Replaces the settings, and erases what has expired by the new ones.
+/// Replaces the settings, and erases the data that is older than the new retention.
 #[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Settings,
     params(
-        ("dry_run" = Option<bool>, Query, description = "Change nothing, and count what would expire"),
-        ("Idempotency-Key" = Option<String>, Header, description = "A repeat with it gets the same numbers. Needs `revision`")
+        ("dry_run" = Option<bool>, Query, description = "Count what would expire, without changing anything"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`")
     ),
     responses(
-        (status = 200, description = "All partitions go by them", body = SettingsChange),
+        (status = 200, description = "All partitions have applied the settings", body = SettingsChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: they may have changed or not", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn change_settings(
@@ -49,14 +49,18 @@ pub(super) async fn change_settings(
     let wanted: Settings = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
-        let why =
-            "is needed beside an Idempotency-Key, so that a repeat undoes no later change: GET /v1/settings has it";
+        let why = "is required with an Idempotency-Key, so that a retry cannot undo a later change: read it from GET \
+                   /v1/settings";
         return Err(Problem::bad_parameter("revision", why));
     }
     let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
     let mut window = wanted.window.unwrap_or_else(|| eraser.window());
-    let what =
-        format!("set retention {}, by prefix {:?}, window {window}", wanted.retention, wanted.retention_by_prefix);
+    let by_prefix: String = wanted
+        .retention_by_prefix
+        .iter()
+        .map(|(prefix, retention)| format!(", {retention} for prefix {prefix:?}"))
+        .collect();
+    let what = format!("set retention {}{by_prefix}, window {window}", wanted.retention);
     audit.begin(&what, dry_run).await?;
     if !dry_run {
         (expiry.revision, window) = eraser.set(&expiry.retention, wanted.window, wanted.revision).await?;
@@ -69,7 +73,7 @@ pub(super) async fn change_settings(
 fn retention(settings: &Settings) -> Result<Retention, Problem> {
     let name = "retention_by_prefix";
     if settings.retention_by_prefix.len() > PREFIXES_MAX {
-        return Err(Problem::bad_parameter(name, format!("has more than {PREFIXES_MAX} prefixes")));
+        return Err(Problem::bad_parameter(name, format!("must have at most {PREFIXES_MAX} prefixes")));
     }
     let mut retention = Retention([(String::new(), hours("retention", &settings.retention)?)].into());
     for (prefix, kept) in &settings.retention_by_prefix {
@@ -89,8 +93,12 @@ fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
     let mut units = text.split(|letter: char| !letter.is_alphabetic()).filter(|unit| !unit.is_empty());
     let has_only_large_units = units.all(|unit| unit.starts_with(['h', 'd', 'w']));
     let hours = parse_duration(text).filter(|_| has_only_large_units).and_then(whole_hours).filter(|hours| *hours > 0);
-    let refusal =
-        || Problem::bad_parameter(name, format!("{text:?} is not hours or days, like 36h or 90d, or {FOREVER}"));
+    let refusal = || {
+        Problem::bad_parameter(
+            name,
+            format!("{text:?} is not a valid retention: use whole hours or days, such as 36h or 90d, or {FOREVER}"),
+        )
+    };
     hours.map(Some).ok_or_else(refusal)
 }
 

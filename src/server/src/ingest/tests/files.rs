@@ -21,7 +21,7 @@ async fn a_table_is_answered_for_by_its_own_lines_and_counts_once() {
     let seen = site.post(&identity, CSV).await;
     assert_eq!(counts(&seen), (200, [2, 0, 2]));
     assert_eq!(lines_and_codes(&seen), ["4 timestamp_in_future", "5 bad_timestamp"]);
-    assert_eq!(seen.json()["read_as"], "CSV: app from service, time from time, response time from took_s in s");
+    assert_eq!(seen.json()["read_as"], "CSV (app: service; timestamp: time; response time: took_s in s)");
     for media_type in ["text/csv", "text/plain; charset=utf-8", "application/x-www-form-urlencoded"] {
         let headers = [&identity[..], &[("Content-Type", media_type)]].concat();
         assert_eq!(counts(&site.post(&headers, gzip(CSV)).await), (200, [0, 2, 2]), "{media_type}");
@@ -36,7 +36,7 @@ async fn lines_that_are_declared_so_are_judged_one_by_one_and_told_what_else_wou
     for body in [CSV.to_owned(), format!("[{}]", GOOD.trim()), GOOD.replace("timestamp", "time")] {
         let seen = site.post_lines(body.clone()).await;
         assert_eq!(seen.refusal(), (400, "all_lines_rejected".to_owned()));
-        assert!(detail(&seen).contains("Without one it would be read as"), "{seen:?}");
+        assert!(detail(&seen).contains("Without that header, it would be read as"), "{seen:?}");
         assert_eq!(site.post(&[], body).await.status, StatusCode::OK);
     }
 }

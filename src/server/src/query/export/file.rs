@@ -25,7 +25,7 @@ impl Format {
     pub fn parse(text: Option<&str>) -> Result<Format, Problem> {
         let Some(text) = text else { return Ok(Format::Csv) };
         let named = [Format::Csv, Format::Ndjson, Format::Parquet].into_iter().find(|format| format.name() == text);
-        named.ok_or_else(|| Problem::bad_parameter("format", format!("{text:?} is not csv, ndjson or parquet")))
+        named.ok_or_else(|| Problem::bad_parameter("format", format!("must be csv, ndjson or parquet, not {text:?}")))
     }
 
     /// Its name in the parameter, and at the end of files' names.
@@ -91,7 +91,11 @@ impl File {
     pub fn add(&mut self, apps: &[AppRollups]) -> Result<Vec<u8>, Error> {
         for app in apps {
             for (place, rollup) in &app.rollups {
-                let period = self.periods.0.get(*place).ok_or_else(|| failed("a period that was not asked for"))?;
+                let period = self
+                    .periods
+                    .0
+                    .get(*place)
+                    .ok_or_else(|| failed("the result contains a period that was not requested"))?;
                 let row = Row { app: app.app.as_str(), period: period.clone(), measured: self.measures.of(rollup) };
                 match &mut self.writer {
                     Writer::Csv(writer) => write_csv(writer, &row).map_err(failed)?,
@@ -142,5 +146,5 @@ fn write_csv(writer: &mut csv::Writer, row: &Row<'_>) -> serde_json::Result<()> 
 }
 
 fn failed(why: impl std::fmt::Display) -> Error {
-    Error::Failed(format!("writing an export: {why}"))
+    Error::Failed(format!("cannot write the export: {why}"))
 }

@@ -27,7 +27,7 @@ impl Form {
         let media_type =
             head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
         if !body.is_empty() && !media_type.is_some_and(|given| given.trim().eq_ignore_ascii_case(MEDIA_TYPE)) {
-            return Err(InvalidParameter::new("body", format!("send it as {MEDIA_TYPE}")));
+            return Err(InvalidParameter::new("body", format!("must have the Content-Type {MEDIA_TYPE}")));
         }
         Form::parse(&[&body, head.uri.query().unwrap_or_default().as_bytes()].join(&b'&'))
     }
@@ -58,7 +58,7 @@ impl Form {
     /// A time in ms since the epoch, which is written in seconds or as RFC 3339.
     pub fn time(&self, name: &'static str) -> Result<Option<i64>, InvalidParameter> {
         let written = |text: &str| parse_rfc3339(text.as_bytes()).map(|(seconds, ms)| seconds * 1000 + ms as i64);
-        self.ms(name, written, "a time: write seconds since 1970, or 2026-11-22T20:00:00Z")
+        self.ms(name, written, "a time: use seconds since the Unix epoch, or RFC 3339 such as 2026-11-22T20:00:00Z")
     }
 
     /// A duration in ms, which is written in seconds or with units.
@@ -70,7 +70,7 @@ impl Form {
             let duration = parse_duration(text).or_else(|| is_plain.then(of_queries)?)?;
             i64::try_from(duration.as_millis()).ok()
         };
-        self.ms(name, written, "a duration: write seconds, or 15m")
+        self.ms(name, written, "a duration: use seconds, or a value such as 15m")
     }
 
     fn ms(
@@ -91,7 +91,7 @@ impl Form {
     /// How many are wanted of a list. 0 and less mean all.
     pub fn limit(&self) -> Result<Option<usize>, InvalidParameter> {
         let limit = self.get("limit").map(str::parse::<i64>).transpose();
-        let limit = limit.map_err(|_| InvalidParameter::new("limit", "is not a whole number"))?;
+        let limit = limit.map_err(|_| InvalidParameter::new("limit", "must be a whole number"))?;
         Ok(limit.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| *limit > 0))
     }
 }

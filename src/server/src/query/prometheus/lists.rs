@@ -72,7 +72,9 @@ impl ApiRequest {
             }
         }
         if all.len() > room && limit.is_none() {
-            let why = format!("this lists more than {LISTED_MAX}: give a limit, or select apps in match[]");
+            let why = format!(
+                "the result has more than {LISTED_MAX} entries: set a limit, or select fewer apps with match[]"
+            );
             return Err(PromqlError::Execution(why).into());
         }
         let warnings = (all.len() > room).then_some(["results truncated due to limit"]);
@@ -86,7 +88,7 @@ impl ApiRequest {
         match texts.len() {
             0 => Ok(vec![Selector::all()]),
             count if count.max(expressions) > SELECTORS_MAX => Err(PromqlError::BadData(format!(
-                "match[] takes at most {SELECTORS_MAX} selectors and regular expressions"
+                "match[] can have at most {SELECTORS_MAX} selectors and regular expressions"
             ))),
             _ => self.query.tasks().in_turn(move || texts.iter().map(|text| Selector::parse(text)).collect()).await,
         }

@@ -47,8 +47,9 @@ impl ApiRequest {
             read.push(series);
             budget = taken;
         }
-        let warning = (window != self.query.conditions().window())
-            .then(|| "some hours of this range have no quarters, so all samples are of whole hours".to_owned());
+        let warning = (window != self.query.conditions().window()).then(|| {
+            "some hours in this time range have no 15-minute windows, so all samples cover whole hours".to_owned()
+        });
         Ok(self.query.tasks().in_turn(move || render(&plan, &columns, (read, budget), shape, warning)).await?)
     }
 

@@ -153,7 +153,7 @@ async fn what_is_read_otherwise_than_written_has_a_warning() {
     let warning = async |query| post(&fake(), "query", query).await.json()["warnings"][0].clone();
     assert_eq!(
         warning("sum_over_time(hourmark_responses[90m])").await,
-        "windows are 1h long, so [1h30m] was read as [2h]"
+        "[1h30m] was rounded to [2h], because the resolution is 1h"
     );
     assert!(warning("hourmark_response").await.as_str().unwrap().contains("hourmark_responses"));
     assert_eq!(warning("sum_over_time(hourmark_responses[2h])").await, Value::Null);
@@ -178,10 +178,10 @@ async fn refusals_have_the_kinds_of_prometheus() {
         refused(&post(&fake, path, query).await, 400, "bad_data", words);
     }
     for (query, words) in [
-        ("rt_quantile_seconds / ignoring (quantile) hourmark_responses", "several series match"),
-        ("hourmark_responses / ignoring (quantile) rt_quantile_seconds", "several series match"),
-        (r#"abs({__name__=~"rt_m.*"})"#, "several series have"),
-        ("max_over_time(hourmark_responses[1y] offset -1y)", "2500 windows"),
+        ("rt_quantile_seconds / ignoring (quantile) hourmark_responses", "multiple series match"),
+        ("hourmark_responses / ignoring (quantile) rt_quantile_seconds", "multiple series match"),
+        (r#"abs({__name__=~"rt_m.*"})"#, "multiple series have"),
+        ("max_over_time(hourmark_responses[1y] offset -1y)", "2500 separate windows"),
     ] {
         refused(&post(&fake, "query", query).await, 422, "execution", words);
     }
