@@ -1,4 +1,5 @@
-# Three nodes on one machine, to try a cluster: two of them go on without the third. `docker compose up`, then http://127.0.0.1:3600.
+# A three-node test cluster on one machine. The cluster keeps working if one node stops.
+# Run `docker compose up`, then open http://127.0.0.1:3600.
 x-node: &node
   image: hourmark:VERSION
   build: {context: ., dockerfile: Containerfile}

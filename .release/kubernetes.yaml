@@ -1,7 +1,7 @@
-# Three nodes, each on a machine and with a volume of its own. The image is built from the Containerfile: put it into a registry that
-# the cluster reaches and name it below. Clients inside the Kubernetes cluster reach http://hourmark:3600.
+# A three-node cluster, with a separate machine and volume for each node. Build the image from the Containerfile, push it to your
+# registry, and set the image name below. Clients inside the Kubernetes cluster connect to http://hourmark:3600.
 #
-# Each node names itself as the others do in --join. Where the domain of the Kubernetes cluster is not cluster.local, replace it.
+# Each node's own address must match its entry in --join. If your Kubernetes cluster domain is not cluster.local, replace it below.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ spec:
   ports:
     - {name: http, port: 3600, targetPort: http}
 ---
-# The nodes' names. They have to find each other before they are ready.
+# DNS names for the nodes, which must be able to find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -50,7 +50,7 @@ spec:
       labels: *labels
     spec:
       automountServiceAccountToken: false
-      # Variables that begin with HOURMARK_ are settings.
+      # Service links would add HOURMARK_* environment variables, which the node reads as settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 70
       securityContext:
@@ -93,7 +93,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            # Services send no more requests by then.
+            # Wait until Services have stopped routing requests to this pod.
             preStop: {sleep: {seconds: 5}}
           resources:
             requests: {cpu: 500m, memory: 1Gi}

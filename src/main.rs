@@ -1,11 +1,12 @@
 //! The `hourmark` binary: parses the arguments, runs the subcommand, and returns its exit code.
 
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apps, audit, certs, completions, dev, erase, export, join_token, key, man, nodes, query, send, settings, start,
     status, top, verify,
 };
+use hourmark_cli::help::group_commands;
 use hourmark_cli::runtime::{block_on, block_on_runtime};
 use hourmark_tools::{bench, simulate};
 use std::process::ExitCode;
@@ -17,11 +18,10 @@ use tokio::runtime::Builder;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Response-time events in; exact counts, averages, extremes and quantiles per app and hour out
+/// A replicated database for response times
 ///
-/// Services send events {app_id, timestamp, response_time_ms} to any node. Any node answers, for every app and every UTC
-/// hour, with count, average, minimum, maximum, median and any other quantile: while the hour runs, after it ended, and
-/// after late events. Every acked event is on disk on a majority of its replicas and counts exactly once.
+/// Services send one event per request to any node. Hourmark reports the exact count, average, minimum and maximum for each app and
+/// UTC hour, and any percentile within 1%.
 #[derive(Debug, Parser)]
 #[command(name = "hourmark", version, after_help = EXAMPLES, max_term_width = 100)]
 struct Arguments {
@@ -31,15 +31,25 @@ struct Arguments {
 
 const EXAMPLES: &str = "\
 Examples:
-  hourmark dev                            a three-node cluster on this machine, to try things out
-  hourmark send events.ndjson             send events, with safe retries
-  hourmark top                            the slowest apps of the last hour
+  # Start a three-node cluster on this machine
+  hourmark dev
+  # Send a file of events
+  hourmark send events.ndjson
+  # Find the slowest apps, and the apps that got slower this week
+  hourmark top
   hourmark top --compare week --by p95_change
-  hourmark query checkout --last 24h      one app, hour by hour
-  hourmark status
+  # Show one app by hour
+  hourmark query checkout --last 24h
 
-Exit codes: 0 done, 1 the work failed, 2 wrong usage or configuration, 3 not found, 4 unavailable,
-5 the node was removed from its cluster (start)";
+Run `hourmark help COMMAND` for the options and examples of a command.
+
+Exit codes:
+  0  success
+  1  the command failed, or `send` rejected some lines
+  2  invalid usage or configuration
+  3  not found, or no events in the range
+  4  the cluster is unavailable
+  5  the node was removed from its cluster (`start` only)";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -66,9 +76,10 @@ enum Command {
     Man(man::Arguments),
 }
 
-/// clap repeats an argument that it does not expect, which may be a key.
+/// Parses the arguments, or exits. clap's errors repeat an unexpected argument, so API keys are masked in them.
 fn parse() -> Arguments {
-    Arguments::try_parse().unwrap_or_else(|error| {
+    let matches = group_commands(Arguments::command()).try_get_matches();
+    matches.and_then(|matches| Arguments::from_arg_matches(&matches)).unwrap_or_else(|error| {
         let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
         let message = error.to_string();
         match words.find(|word| word.starts_with(KEY_PREFIX) && message.contains(word)) {
@@ -118,5 +129,15 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         super::Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn the_help_lists_every_command_once_in_80_columns() {
+        let help = super::group_commands(super::Arguments::command()).render_help().to_string();
+        for command in super::Arguments::command().get_subcommands() {
+            let start = format!("  {} ", command.get_name());
+            let lines: Vec<_> = help.lines().filter(|line| line.starts_with(&start)).collect();
+            assert!(matches!(lines[..], [line] if line.len() <= 80), "{start}:\n{help}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-# Read by nfpm in the folder that .release/build fills.
+# nfpm reads this file in the output directory of .release/build.
 name: hourmark
 arch: ${ARCH}
 version: ${VERSION}
@@ -8,10 +8,10 @@ priority: optional
 maintainer: Hourmark maintainers <hourmark@localhost>
 license: MIT OR Apache-2.0
 description: |
-  Exact counts and quantiles of response times per app and hour
-  One node of a replicated cluster. It takes events over HTTP, counts each acked
-  one exactly once, and answers with count, average, minimum, maximum and any
-  quantile of every app and hour.
+  Replicated database for response times
+  Hourmark ingests events over HTTP and reports the count, average, minimum,
+  maximum and any percentile for each app and hour. This package runs one node
+  of a cluster.
 
 depends: [systemd]
 scripts: {postinstall: postinstall, preremove: preremove}

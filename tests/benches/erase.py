@@ -35,7 +35,7 @@ def show(name: str, node: harness.Node, times: list[tuple[float, float]]) -> Non
 
 
 def wait_logged(cluster: harness.Cluster, text: str, begun: float) -> None:
-    while not all(text in pathlib.Path(node.log.name).read_text().partition("are swept")[2] for node in cluster.nodes):
+    while not all(text in pathlib.Path(node.log.name).read_text().partition("deleted erased rollups")[2] for node in cluster.nodes):
         assert time.monotonic() < begun + 600, text
         time.sleep(0.2)
     print(f"after {time.monotonic() - begun:.0f} s: {text}")
@@ -60,8 +60,8 @@ def main() -> None:
                 answer = json.load(got)
             print(f"after {time.monotonic() - begun:.1f} s: {answer}")
             assert answer["events"] == 500 * arguments.hours * arguments.row_events
-            wait_logged(cluster, "the row store was replaced by its copy", begun)
-            wait_logged(cluster, "removed data is gone from the store and the log", begun)
+            wait_logged(cluster, "compacted the row store", begun)
+            wait_logged(cluster, "erased data has been scrubbed from the store and the log", begun)
         show("meanwhile, and after", node, meanwhile)
         history.summary(node.url, 500, range(arguments.hours))
         cluster.digests_agree()

@@ -32,8 +32,8 @@ def draw():
         (RESULTS.parent / f"{name}.svg").write_text(curves.chart(title, what, samples))
 
     for what in POINTS:
-        curve(what, f"Million events a second by {what}", what, "events_per_s", 1e-6)
-    curve("memory", "Most memory of a node in MiB by apps", "apps", "node_mib_max", 1)
+        curve(what, f"Million events per second by number of {what}", what, "events_per_s", 1e-6)
+    curve("memory", "Peak memory per node in MiB by number of apps", "apps", "node_mib_max", 1)
 
 
 def main():

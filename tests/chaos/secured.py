@@ -103,7 +103,7 @@ def clients(shop: str, stack: contextlib.ExitStack) -> None:
     stack.callback(subprocess.Popen(["nginx", "-p", os.getcwd(), "-c", "nginx.conf", "-e", "nginx.err"]).kill)
     through = ["query", "checkout", "--step", "total", "--server", f"https://localhost:{PROXY_PORT}", "--ca", CA]
     assert json.loads(hourmark(*through, "--key", shop).stdout)["count"] == 2
-    assert "needs a key" in hourmark(*through).stderr
+    assert "requires an API key" in hourmark(*through).stderr
     # The browser trusts the node's key, as it would the CA after an import.
     pin = "openssl pkey -in certs/node-2.key -pubout -outform der | openssl dgst -sha256 -binary | base64"
     browser = ["chromium", "--headless", "--no-sandbox", "--no-proxy-server", "--disable-gpu", "--disable-background-networking",
@@ -112,7 +112,7 @@ def clients(shop: str, stack: contextlib.ExitStack) -> None:
     assert '"app_id":"checkout"' in page.stdout, page
     page = subprocess.run([*browser, "--virtual-time-budget=10000", "https://10.0.0.2:3600/"], capture_output=True, text=True, timeout=90,
                           check=True)
-    assert ">This cluster needs a key</h2>" in page.stdout, page
+    assert ">This cluster requires an API key</h2>" in page.stdout, page
 
 
 def misplace(secrets: list[str], admin: str, number: int) -> str:

@@ -45,7 +45,7 @@ def wait_ready(cluster: machines.Cluster, machine: machines.Machine) -> None:
 def rewrite(cluster: machines.Cluster, history: History, cuts: int) -> dict:
     begun, struck, took_ms, rng = time.monotonic(), 0, [], random.Random(1)
     for machine in itertools.cycle(cluster.nodes):
-        packing = [node for node in cluster.nodes if not has_logged(node, "are verified and packed")]
+        packing = [node for node in cluster.nodes if not has_logged(node, "verified and packed the stored rollups")]
         if not packing:
             break
         if time.monotonic() > begun + 3600:
@@ -53,7 +53,7 @@ def rewrite(cluster: machines.Cluster, history: History, cuts: int) -> dict:
         wait_ready(cluster, machine)
         took_ms.append(history.summary(machine.url, rng.randrange(len(APPS)), range(history.hours))["took_ms"])
         time.sleep(rng.uniform(0, 1))
-        if struck < cuts and machine in packing and has_logged(machine, "are what was written"):
+        if struck < cuts and machine in packing and has_logged(machine, "verified the stored rollups"):
             struck += 1
             if struck % 2:
                 machine.cut_power()
@@ -103,7 +103,7 @@ def main() -> None:
             history.summary(first.url, app, range(history.hours))
         cluster.digests_agree()
     for machine in cluster.nodes:
-        if "rebuilt from the log" in pathlib.Path(machine.log.name).read_text():
+        if "from the log and from" in pathlib.Path(machine.log.name).read_text():
             raise SystemExit(f"node-{machine.number} has lost its store: see {machine.log.name}")
         os.remove(machine.image)
     print(json.dumps(numbers))

@@ -155,7 +155,7 @@ def quarantined_entries_are_listed(page: Page, url: str) -> None:
 
 def numbers_beside_old_nodes_are_called_this_nodes_own(page: Page, url: str) -> None:
     confirmed = re.compile(r"/v1/(top|series)\?(?!.*consistency=local)")
-    page.route(confirmed, lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "not all nodes can answer this"}))
+    page.route(confirmed, lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "some nodes are too old for this query"}))
     page.goto(url)
     expect(names(page).first).to_be_visible()
     expect(page.get_by_role("status")).to_contain_text("Up-to-date results are unavailable. Showing this node's local data")
@@ -190,7 +190,7 @@ def a_closed_cluster_asks_for_a_key(page: Page, url: str) -> None:
     assert refusal_of(f"{url}/v1/top", {"Accept": "text/html"})[1]["WWW-Authenticate"].startswith("Basic")
 
     page.goto(url)
-    for key, words in ("wrong", "The key is wrong"), (writer, "needs a key that can read"):
+    for key, words in ("wrong", "The API key is invalid"), (writer, "lacks the required permission: read"):
         sign_in(page, key)
         expect(page.get_by_role("alert")).to_contain_text(words)
     sign_in(page, tenant)

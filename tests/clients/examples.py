@@ -265,7 +265,7 @@ def two_processes_share_a_state_file(case: Case) -> None:
 
 def refused_lines_are_reported(case: Case) -> None:
     report = case.run(events(case.app, 2) + events(case.app, 1, "-1") + events(case.app, 2), exit_code=1)
-    expect(f"the line is reported in {report!r}", "refused: 200" in report and '"line":3,"code":"negative"' in report, True)
+    expect(f"the line is reported in {report!r}", "rejected: 200" in report and '"line":3,"code":"negative"' in report, True)
     case.expect_counted(4)
 
 
@@ -273,8 +273,8 @@ def final_refusals_are_reported(case: Case) -> None:
     case.proxy.faults += [Fault(307), Fault(413)]
     lines = events(case.app, 1, "NaN") + events(case.app, 1, "Infinity") + "nonsense\n" + events(case.app, 2 * BATCH + 3)
     report = case.run(lines, exit_code=1)
-    expect("reports", [line.split(":")[0] for line in report.splitlines()], ["line 1", "line 2", "line 3", "refused", "refused"])
-    expect(f"both statuses are in {report!r}", "refused: 307" in report and "refused: 413" in report, True)
+    expect("reports", [line.split(":")[0] for line in report.splitlines()], ["line 1", "line 2", "line 3", "rejected", "rejected"])
+    expect(f"both statuses are in {report!r}", "rejected: 307" in report and "rejected: 413" in report, True)
     case.expect_counted(3)
 
 

@@ -99,7 +99,7 @@ fn a_local_question_that_finds_nothing_says_how_far_the_node_is() {
         let ask = || node.get(&format!("{path}?consistency=local")).filter(|answer| answer.status != 503);
         let answer = eventually("a replica", ask);
         assert_eq!(answer.refusal(), (404, "unknown_app"));
-        assert!(answer.body["detail"].as_str().unwrap().contains("stored rollups have none"), "{answer:?}");
+        assert!(answer.body["detail"].as_str().unwrap().contains("has not stored any events for app"), "{answer:?}");
         assert!(answer.body["as_of"]["age_ms"].is_u64(), "{answer:?}");
     }
 }
@@ -142,7 +142,8 @@ fn refusals_of_events_name_the_place_and_the_cause() {
     assert_eq!((refused.refusal(), &refused.body["errors"][0]["line"]), ((400, "all_lines_rejected"), &json!(2500)));
     let detail = refused.body["detail"].as_str().unwrap();
     assert!(
-        detail.contains("after 2499 whole elements") && detail.contains("at line 2500, byte 70: JSON has no NaN"),
+        detail.contains("after 2499 complete elements")
+            && detail.contains("NaN and Infinity are not allowed (at line 2500, byte 70)"),
         "{detail}"
     );
     assert!(has_no_events(node));
@@ -154,7 +155,7 @@ fn refusals_of_events_name_the_place_and_the_cause() {
     let answer = node.post(&[], lines.concat()).unwrap();
     let message = |index: usize| answer.body["errors"][index]["message"].as_str().unwrap();
     assert_eq!(answer.body["accepted"], 1);
-    assert!(message(0).ends_with("at byte 69: JSON has no NaN and no Infinity"), "{}", message(0));
+    assert!(message(0).ends_with("NaN and Infinity are not allowed (at byte 69)"), "{}", message(0));
     let (time, limit) = message(1).split_once("the node's time is ").unwrap().1.split_once(", ").unwrap();
     assert_eq!(limit, "and max_future is 10m");
     let node_second = time.parse::<jiff::Timestamp>().unwrap().as_second();
@@ -219,9 +220,9 @@ fn numbers_and_flags_in_urls_are_refused_in_plain_words() {
             404,
             "this node has no quarantined entry at offset 0 of partition 2147483646",
         ),
-        ("GET", "/v1/quarantine/0/x", 400, "parameter offset: \"x\" is not a whole number from 0 on"),
+        ("GET", "/v1/quarantine/0/x", 400, "parameter offset: \"x\" is not a non-negative integer"),
         ("PUT", "/v1/nodes/99999999999999999999/drain", 404, "the cluster has no node 99999999999999999999"),
-        ("DELETE", "/v1/nodes/1?force=maybe", 400, "parameter force: \"maybe\" is neither true nor false"),
+        ("DELETE", "/v1/nodes/1?force=maybe", 400, "parameter force: must be true or false, not \"maybe\""),
         ("DELETE", "/v1/apps/%FF", 400, "parameter app_id: the path is not percent-encoded UTF-8"),
     ] {
         let answer = request(&cluster.nodes[0].http, method, path, &[], &[]).unwrap();

@@ -83,9 +83,9 @@ fn nodes_that_lost_their_disks_do_not_create_a_second_cluster() {
     for (node, from) in cluster.nodes.iter().zip(logs_from) {
         let told = eventually("the reason why it waits", || {
             let told = node.told()[from..].to_owned();
-            told.contains("still call it").then_some(told)
+            told.contains("are still connecting to it").then_some(told)
         });
-        assert!(!told.contains("creating a cluster"), "{told}");
+        assert!(!told.contains("creating a new cluster"), "{told}");
     }
 }
 
@@ -107,7 +107,7 @@ fn without_a_majority_writes_are_refused_and_local_reads_go_on() {
         let read = scope.spawn(|| survivor.get(&hour("a")).unwrap());
         let (code, message) = run(&["query", "a", "--timeout", "12s"]);
         assert!(code == Some(4) && message.contains("503 unavailable"), "{code:?}: {message}");
-        assert!(!message.contains("Is a node running?"), "{message}");
+        assert!(!message.contains("Check that the node is running"), "{message}");
         assert_eq!(read.join().unwrap().status, 503);
         let refused = write.join().unwrap();
         assert_eq!(refused.refusal(), (503, "unavailable"));
@@ -133,12 +133,12 @@ fn a_node_is_drained_and_removed_and_nothing_is_lost() {
     let (code, message) = told("remove");
     assert!(code == Some(1) && message.contains("drain it first"), "{message}");
     let (code, message) = told("drain");
-    assert!(code == Some(0) && message.contains("holds nothing"), "{message}");
+    assert!(code == Some(0) && message.contains("n3 is drained"), "{message}");
     // A drained node still takes events and answers questions.
     cluster.nodes[2].post_surely("p", 2, &everyone());
     let (code, message) = told("remove");
     assert_eq!(code, Some(0), "{message}");
-    assert!(cluster.nodes[2].ended().contains("has left cluster"));
+    assert!(cluster.nodes[2].ended().contains("was removed from cluster"));
     cluster.nodes.pop();
     cluster.wait_whole(2);
     for app in APPS {

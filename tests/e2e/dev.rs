@@ -54,8 +54,9 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     // Any node may be killed first: the message says how to start it again.
     let process = dev.0.id();
     kill(children(process)[0]);
-    let command =
-        eventually("the way back", || Some(told().split_once("Bring it back:\n  ")?.1.lines().next()?.to_owned()));
+    let command = eventually("the way back", || {
+        Some(told().split_once("To restart the node:\n  ")?.1.lines().next()?.to_owned())
+    });
     let words: Vec<&str> = command.split(' ').collect();
     let null = || File::create("/dev/null").unwrap();
     let mut back = Ended(Command::new(words[0]).args(&words[1..]).stdin(Stdio::null()).stderr(null()).spawn().unwrap());
@@ -63,13 +64,13 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     eventually("its answer", || request(address, "GET", "/v1/cluster", &[], &[]).filter(|answer| answer.status == 200));
 
     kill(children(process)[0]);
-    eventually("what is left", || told().contains("1 of 2 are left").then_some(()));
-    eventually("that it waits", || told().contains("run on their own").then_some(()));
+    eventually("what is left", || told().contains("1 of 2 nodes are running").then_some(()));
+    eventually("that it waits", || told().contains("only nodes that you restarted are running").then_some(()));
     assert!(dev.0.try_wait().unwrap().is_none());
     back.0.kill().unwrap();
     back.0.wait().unwrap();
     let status = eventually("its end", || dev.0.try_wait().unwrap());
-    assert!(status.code() == Some(1) && told().contains("no node is left"), "{}", told());
+    assert!(status.code() == Some(1) && told().contains("all nodes have exited"), "{}", told());
 }
 
 #[tokio::test]
@@ -83,7 +84,7 @@ async fn a_closed_terminal_leaves_no_temporary_data() {
     command.args(["dev", "--nodes", "1", "--base-port", &reserve_ports(2).to_string()]).env("TMPDIR", &data);
     command.stdin(Stdio::null()).stdout(File::create(&out).unwrap()).stderr(Stdio::piped());
     let mut dev = Ended(command.spawn().unwrap());
-    eventually("a node", || std::fs::read_to_string(&out).unwrap().contains("one node is up").then_some(()));
+    eventually("a node", || std::fs::read_to_string(&out).unwrap().contains("One node is up").then_some(()));
     assert_eq!(std::fs::read_dir(&data).unwrap().count(), 1);
     // Writing to a closed terminal fails.
     drop(dev.0.stderr.take());
@@ -126,7 +127,7 @@ fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
     assert_eq!(removed.status, 200);
     let advice = format!("delete {} to start a new node in its place", data.join("node-3").display());
     eventually("what to do about it", || told().contains(&advice).then_some(()));
-    assert!(!told().contains("Bring it back"), "{}", told());
+    assert!(!told().contains("To restart the node"), "{}", told());
     signal(dev.0.id(), "-TERM");
     eventually("its end", || dev.0.try_wait().unwrap());
 

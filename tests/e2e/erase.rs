@@ -239,8 +239,8 @@ fn nothing_of_a_customer_who_has_left_stays_in_any_file() {
     assert_eq!(run(node, "erase acme-shop --yes").0, 0);
     node.signal("KILL");
     node.start();
-    eventually("the store is copied", || node.told().contains("replaced by its copy").then_some(()));
-    eventually("the log is scrubbed", || node.told().contains("removed data is gone").then_some(()));
+    eventually("the store is copied", || node.told().contains("compacted the row store").then_some(()));
+    eventually("the log is scrubbed", || node.told().contains("erased data has been scrubbed").then_some(()));
     eventually("no file has it", || (!is_named(&data)).then_some(()));
     node.signal("KILL");
     node.start();

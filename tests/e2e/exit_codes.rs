@@ -67,7 +67,7 @@ fn a_directory_that_lost_its_identity_is_refused_and_says_the_way_on() {
     for join in [&[][..], &["--join", &reserve_address()]] {
         let (code, message) = start(join);
         assert_eq!(code, Some(2), "{message}");
-        assert!(message.contains("no file `identity`") && message.contains("empty directory"), "{message}");
+        assert!(message.contains("`identity` file is missing") && message.contains("empty directory"), "{message}");
         assert!(message.contains(&data.display().to_string()), "{message}");
     }
 }
@@ -81,7 +81,7 @@ fn a_restart_keeps_the_name_and_says_what_has_changed() {
     let log = moved.told();
     let ready = log.lines().find(|line| line.starts_with("ready ")).unwrap();
     assert_eq!(ready, format!("ready node=n1 http={} cluster={}", moved.http, moved.cluster));
-    assert!(log.contains("other addresses when it last ran"), "{log}");
+    assert!(log.contains("addresses have changed since its last run"), "{log}");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn a_command_reports_that_it_is_waiting_for_a_node() {
     BufReader::new(status.stderr.take().unwrap()).read_line(&mut first).unwrap();
     status.kill().unwrap();
     status.wait().unwrap();
-    assert!(first.starts_with("no answer yet from"), "{first}");
+    assert!(first.starts_with("no response yet from"), "{first}");
 }
 
 #[test]
@@ -166,13 +166,14 @@ fn a_batch_is_answered_for_as_its_lines_are() {
         (ran.status.code(), told.lines().map(without_time).collect::<String>())
     };
     let (code, told) = send("ndjson", "2996,0,4,");
-    let (rejected, advice) = told.split_at(told.find("To take this import back").unwrap());
+    let (rejected, advice) = told.split_at(told.find("To undo this import").unwrap());
     assert!(advice.ends_with(" --lines 8,1501,2001-2002\n"), "{advice}");
     let numbers: Vec<_> = rejected.lines().map(|line| line.split(": ").next().unwrap()).collect();
     assert_eq!((code, numbers), (Some(1), vec!["line 8", "line 1501", "line 2001", "line 2002"]));
     assert_eq!(send("binary", "2996,0,4,"), (code, told.clone()));
     let sent_before = format!(
-        "These events were sent before, and are not counted twice.\nIf all of them were erased since:\n  \
+        "These events were sent before, and were not counted again.\n\
+         If you have erased all of them since, import them again with:\n  \
          hourmark send {path} --server http://{} --again\n",
         cluster.nodes[0].http
     );

@@ -69,7 +69,7 @@ fn what_real_tools_wrote_counts_once_and_can_be_taken_back() {
         let &[name, zone, tool, ref hours @ ..] = &line.split(" | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
         let (sent, told) = both_ways(&cluster.nodes[0], &samples.join(name), Some(zone).filter(|zone| *zone != "-"));
         assert_eq!(sent, hours, "{name}");
-        assert!(told.contains(&format!("{name} as {tool}: app from ")), "{told}");
+        assert!(told.contains(&format!("{name} as {tool} (app: ")), "{told}");
     }
 }
 

@@ -9,6 +9,8 @@ mod erase;
 mod exit_codes;
 mod files;
 mod keys;
+mod logs;
+mod manual;
 mod operation;
 mod query_commands;
 mod schema_check;

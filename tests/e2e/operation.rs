@@ -16,7 +16,7 @@ fn a_node_that_waits_for_its_cluster_answers_and_says_so() {
         assert_eq!((ready.refusal(), ready.header("retry-after")), ((503, "not_ready"), Some("1")));
         ready.body["detail"].as_str()?.contains(&nobody).then_some(ready)
     });
-    assert!(ready.body["detail"].as_str().unwrap().contains("member to join"), "{ready:?}");
+    assert!(ready.body["detail"].as_str().unwrap().contains("listed in --join"), "{ready:?}");
     assert_eq!(node.get("/healthz").unwrap().status, 200);
     assert_eq!(node.get("/metrics").unwrap().status, 200);
     assert_eq!(node.post(&[], event("checkout", T, "1")).unwrap().refusal(), (503, "not_ready"));

@@ -60,7 +60,7 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
 
     let (code, stdout, told) = run_until_hint(node, "top --compare week --by p95_change", "newest events");
     assert!(
-        code == 3 && stdout.is_empty() && told.contains("newest events are in the hour from 2026-03-10 10:00 UTC"),
+        code == 3 && stdout.is_empty() && told.contains("newest events are in the hour starting 2026-03-10 10:00 UTC"),
         "{told}"
     );
     let (_, hint) = told.lines().last().unwrap().split_once("hourmark ").unwrap();
@@ -74,10 +74,32 @@ fn hints_lead_from_an_empty_cluster_to_what_got_slower() {
 
     let (code, _, told) = run_until_hint(node, "query serach", "Did you mean");
     assert!(code == 3 && told.ends_with("\nDid you mean search?\n"), "{told}");
-    let (code, _, told) = run_until_hint(node, "query cart --from -1h --step week", "its last");
-    assert!(code == 3 && told.contains("its last 2026-03-10 10:00 UTC"), "{told}");
+    let (code, _, told) = run_until_hint(node, "query cart --from -1h --step week", "has events in");
+    assert!(code == 3 && told.contains("from 2026-03-03 10:00 to 2026-03-10 10:00 UTC"), "{told}");
     assert_eq!(each(node, "apps --contains AR", "apps", "app_id"), ["cart", "search"]);
     assert_eq!(names(&printed(node, "apps -n 1 -o csv")), ["cart"]);
+}
+
+#[test]
+fn other_spellings_of_flags_and_values_give_the_same_results() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let time = "2026-03-10T10:00:00Z";
+    send(node, 1, &[("cart", time, "10"), ("cart", time, "30"), ("search", time, "25")]);
+    let range = "--from 2026-03-10 --to 2026-03-11";
+    for (alias, original) in [
+        ("top --by avg --since 2026-03-10 --to 2026-03-11 -o csv", &*format!("top --by average {range} -o csv")),
+        ("query cart --quantiles p95,p99.9 -o csv", "query cart --quantiles 0.95,0.999 -o csv"),
+        ("query cart --since 1000w -o csv", "query cart --last 1000w -o csv"),
+        ("query cart --timezone Asia/Tokyo -o table", "query cart --tz Asia/Tokyo -o table"),
+        ("apps --timezone Asia/Tokyo -o table", "apps --tz Asia/Tokyo -o table"),
+    ] {
+        assert_eq!(printed(node, alias), printed(node, original), "{alias}");
+    }
+    let file = cluster.directory.path().join("local.csv");
+    std::fs::write(&file, "app,time,duration_ms\nlocal,2026-03-10 19:00:00,5\n").unwrap();
+    printed(node, &format!("send {} --tz Asia/Tokyo", file.display()));
+    assert_eq!(each(node, "query local", "hours", "hour"), [time]);
 }
 
 #[test]
@@ -113,10 +135,10 @@ fn days_are_those_of_the_zone_and_a_cut_is_told() {
         let (code, _, told) = run(node, &format!("{command} --from 2025-10-25T10:30:00Z --to 2025-10-25T13"));
         assert_eq!(
             (code, told.as_str()),
-            (0, "note: this is read in whole hours, so it is from 2025-10-25 11:00 to 13:00 UTC\n")
+            (0, "note: range rounded to whole hours, from 2025-10-25 11:00 to 13:00 UTC\n")
         );
         let (_, _, told) = run(node, &format!("{command} --from 2025-10-25T10:10 --to 2025-10-25T10:40"));
-        assert!(told.contains("none begins in this range: widen it"), "{command}: {told}");
+        assert!(told.contains("starts in this range: use a wider range"), "{command}: {told}");
     }
     let (code, _, told) = run(node, "query cart --step 15m");
     assert!(code == 2 && told.contains("--step: ") && told.contains("settings --window 15m"), "{told}");
@@ -144,11 +166,11 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
         // One hour has no quarters, so all apps are answered in hours.
         let (_, csv, told) = run(node, &format!("export {half}"));
         assert!(csv.contains("\nnew,2026-03-01 10:00:00,2026-03-01 11:00:00,3,"), "{csv}");
-        assert!(names(&csv) == ["new", "old"] && told.contains("in whole hours"), "{csv}{told}");
+        assert!(names(&csv) == ["new", "old"] && told.contains("rounded to whole hours"), "{csv}{told}");
         let (code, _, told) = run(node, "query new --from 2026-03-01T10:30 --to 2026-03-01T10:45");
         assert!(code == 3 && told.contains("--step 15m"), "{told}");
         let (_, table, told) = run(node, "query old --step 15m -o table");
-        assert!(table.starts_with("old by hour") && told.contains("have no quarters"), "{table}{told}");
+        assert!(table.starts_with("old by hour") && told.contains("have no 15-minute windows"), "{table}{told}");
     };
     cluster.nodes.iter().for_each(check);
     cluster.wait_identical();

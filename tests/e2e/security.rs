@@ -62,19 +62,19 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     let (certs, node) =
         (Certs::make(&cluster.directory.path().join("certs"), &["n1", "--client", "me"]), &mut cluster.nodes[0]);
     let foreign = Certs::make(&cluster.directory.path().join("foreign"), &["--client", "me"]);
-    is_one_line(certs.run(node, &["status"]), "it does not speak TLS; try http://");
+    is_one_line(certs.run(node, &["status"]), "the server does not use TLS; try http://");
     node.signal("TERM");
     certs.for_http(node, "n1");
     node.start();
     certs.run(node, &["verify"]).unwrap();
-    is_one_line(outcome(&["status", "--server", &node.http]), "this port speaks TLS: use https://");
+    is_one_line(outcome(&["status", "--server", &node.http]), "this port requires TLS: use https://");
     assert_eq!(node.get("/healthz").unwrap().status, 200);
-    is_one_line(foreign.run(node, &["status"]), "not signed by a CA that is trusted here");
+    is_one_line(foreign.run(node, &["status"]), "not signed by a trusted CA");
 
     Certs::make(certs.0.as_ref(), &["n1=", "--expires", "0"]);
     let expired = eventually("the expired certificate", || certs.run(node, &["status"]).err());
-    is_one_line(Err(expired), "its certificate has expired");
-    is_one_line(outcome(&["certs", "--dir", &certs.0, "n1"]), "clients may need its hosts");
+    is_one_line(Err(expired), "the server's certificate has expired");
+    is_one_line(outcome(&["certs", "--dir", &certs.0, "n1"]), "renewing it without hosts could lock out clients");
     Certs::make(certs.0.as_ref(), &["n1="]);
     eventually("the new certificate", || certs.run(node, &["status"]).ok());
 
@@ -84,16 +84,16 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     node.set("--http-addr", &node.http.clone());
     node.start();
     node.http = node.http.replace("0.0.0.0", "127.0.0.1");
-    is_one_line(certs.run(node, &["status"]), "name one with --cert");
-    is_one_line(certs.run(node, &["status", "--cert", &foreign.file("me.pem")]), "it does not trust the CA");
+    is_one_line(certs.run(node, &["status"]), "pass one with --cert");
+    is_one_line(certs.run(node, &["status", "--cert", &foreign.file("me.pem")]), "the server does not trust the CA");
     let status = certs.run(node, &["status", "--cert", &certs.file("me.pem")]).unwrap();
     assert!(
-        status.contains("anybody who reaches 0.0.0.0") && node.told().contains("anybody who reaches 0.0.0.0"),
+        status.contains("anyone who can reach 0.0.0.0") && node.told().contains("anyone who can reach 0.0.0.0"),
         "{status}"
     );
     if cfg!(target_os = "linux") {
         node.http = node.http.replace("127.0.0.1", "127.0.0.2");
-        is_one_line(certs.run(node, &["status"]), "its certificate is for another host name");
+        is_one_line(certs.run(node, &["status"]), "the server's certificate is for another host name");
     }
 }
 
@@ -119,11 +119,11 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
 
     let mut new = Node::new(&directory, "n4", Some(&first.cluster), &[]);
     new.launch();
-    eventually("advice", || new.told().contains("it talks by TLS only").then_some(()));
+    eventually("advice", || new.told().contains("the peer requires TLS").then_some(()));
     new.signal("KILL");
     certs.for_both(&mut new, "n4");
     new.launch();
-    assert!(new.ended().contains("lets no node in without a join token"));
+    assert!(new.ended().contains("requires a join token"));
     let token = certs.run(first, &["join-token"]).unwrap();
     new.set("--join-token", &token);
     // `verify` uses plain HTTP below, and asks this node too as soon as it has a replica.
@@ -132,7 +132,7 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
     let mut late = Node::new(&directory, "n5", Some(&first.cluster), &["--join-token", &token]);
     certs.for_both(&mut late, "n5");
     late.launch();
-    assert!(late.ended().contains("is used up"));
+    assert!(late.ended().contains("expired or used up"));
     assert!(certs.run(first, &["audit"]).unwrap().contains("certificate n4, join token"));
 
     eventually("identical replicas", || outcome(&["verify", "--server", &cluster.nodes[2].http]).ok());
@@ -141,10 +141,10 @@ fn a_running_cluster_gets_certificates_and_then_lets_nodes_in_by_token_only() {
     for extension in ["pem", "key"] {
         std::fs::copy(certs.file(&format!("n3.{extension}")), certs.file(&format!("n2.{extension}"))).unwrap();
     }
-    eventually("a warning", || second.told().contains("its first DNS name is not n2").then_some(()));
+    eventually("a warning", || second.told().contains("first DNS name must remain n2").then_some(()));
     assert!(second.signal("TERM").success(), "it has gone on with the files of before");
     second.launch();
-    assert!(second.ended().contains("node 2 needs a certificate for n2"));
+    assert!(second.ended().contains("this node needs a certificate for n2"));
     assert!(cluster.nodes.iter().chain([&new, &late]).all(|node| !node.told().contains(&token)));
 }
 
@@ -172,7 +172,7 @@ fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_adver
     let mut bare = Node::new(directory.path(), "bare", None, &["--founding-wait", "2m"]);
     bare.set("--cluster-addr", &all[0]);
     bare.launch();
-    assert!(bare.ended().contains("nodes with other settings of TLS call this node"));
+    assert!(bare.ended().contains("nodes with different TLS settings are connecting to this node"));
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     std::fs::remove_dir_all(&data).unwrap();
     first.set("--founding-wait", "2m");
     first.launch();
-    assert!(first.ended().contains("start it again with --join"));
+    assert!(first.ended().contains("restart this node with --join"));
     assert!(!data.join("identity").exists());
 
     // The others are away while it starts.

@@ -80,8 +80,24 @@ fn lines_of_an_open_pipe_count_and_an_interruption_loses_none_that_is_whole() {
     let pipe = send.0.stdin.take().unwrap();
     eventually("an empty pipe", || (rustix::io::ioctl_fionread(&pipe).unwrap() == 0).then_some(()));
     let (code, told) = send.interrupt();
-    assert!(code == Some(1) && told.contains("all whole lines that were read are sent"), "{told}");
+    assert!(code == Some(1) && told.contains("all complete lines that had been read were sent"), "{told}");
     counted(&cluster.nodes[0], 5);
+}
+
+#[test]
+fn the_first_interrupt_stops_a_send_that_is_waiting_for_the_cluster() {
+    let mut cluster = single(&[]);
+    cluster.nodes[0].signal("KILL");
+    let line = event("a", T, "1");
+    fs::write(cluster.directory.path().join("events"), &line).unwrap();
+    for input in ["events", "-"] {
+        // The test gives up long before this timeout.
+        let mut send = Send::start(&cluster, &[input, "--timeout", "1h"]);
+        send.write(&line);
+        eventually("the retry notice", || send.told().contains("retrying").then_some(()));
+        let (code, told) = send.interrupt();
+        assert!(code == Some(1) && told.contains("interrupted") && told.contains("--resume-at 0"), "{told}");
+    }
 }
 
 #[test]
@@ -137,7 +153,7 @@ fn a_log_counts_once_through_every_kind_of_rotation_and_kills() {
     // Killed with a request that has no answer; then rotated twice, and compressed.
     cluster.nodes[0].signal("KILL");
     append(&log, &rows(60..70));
-    eventually("an attempt", || send.told().contains("no answer yet").then_some(()));
+    eventually("an attempt", || send.told().contains("no response yet").then_some(()));
     drop(send);
     append(&log, &rows(70..80));
     fs::write(directory.join("app.log.4.zst"), zstd::encode_all(File::open(&log).unwrap(), 1).unwrap()).unwrap();
@@ -250,7 +266,7 @@ fn generations_are_found_behind_a_link_and_by_numbered_names_or_said_to_be_lost(
 
     fs::write(&log, objects(8..9)).unwrap();
     let send = Send::following(&cluster);
-    eventually("a warning", || send.told().contains("not found: if that has more than 2 lines").then_some(()));
+    eventually("a warning", || send.told().contains("not found; any lines after line 2 ").then_some(()));
     counted(node, 9);
 }
 

@@ -113,6 +113,6 @@ async fn damage_under_a_running_log(seed: u64) {
     assert_eq!(group.read(Offset(1)..damaged, 1 << 20).await.unwrap().len(), 2);
     let error = group.read(Offset(1)..damaged.next(), 1 << 20).await.unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
-    assert!(environment.tasks.failed().await.contains("damaged"));
+    assert!(environment.tasks.failed().await.contains("corrupt"));
     assert!(group.save_vote(Bytes::new()).await.is_err());
 }

@@ -202,7 +202,7 @@ async fn a_failed_sync_is_not_tried_again_and_stops_the_node() {
         disk.fail(DiskFault::Syncs(1));
         let outcome = append(&group, 1, 10).await;
         assert!(outcome.is_err());
-        assert!(environment.tasks.failed().await.contains("could not be written"));
+        assert!(environment.tasks.failed().await.contains("cannot write to the write-ahead log"));
         assert!(append(&group, 1, 10).await.is_err());
         assert!(group.save_vote(Bytes::new()).await.is_err());
         log.close().await;

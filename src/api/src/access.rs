@@ -124,7 +124,7 @@ pub struct AuditEntry {
     /// The time of the request.
     #[schema(example = "2026-11-22T20:15:03Z")]
     pub time: String,
-    /// The caller: an API key, a node's certificate, or `anonymous` if authentication is not enabled.
+    /// The caller: an API key, a node's certificate, or `anybody` if authentication is not enabled.
     #[schema(example = "key ops")]
     pub who: String,
     /// The caller's address. Behind a proxy, this is the proxy's address.
@@ -134,7 +134,7 @@ pub struct AuditEntry {
     /// The requested operation.
     #[schema(example = "remove node 3 by force")]
     pub what: String,
-    /// `done`, or `rejected` or `unknown` followed by the HTTP status. Null while the operation is in progress, or if
+    /// `done`, or `refused` or `not known` followed by the HTTP status. Null while the operation is in progress, or if
     /// the node stopped or the client disconnected before it finished.
     #[schema(required)]
     pub outcome: Option<String>,

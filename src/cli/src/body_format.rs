@@ -4,9 +4,9 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BodyFormat {
-    /// One JSON object a line.
+    /// One JSON object per line
     Ndjson,
-    /// A columnar batch, application/vnd.hourmark.batch.
+    /// Columnar batches (application/vnd.hourmark.batch)
     Binary,
 }
 

@@ -6,15 +6,21 @@ use cluster::Secret;
 use hourmark_client::{Client, Credentials, without_secret};
 use hourmark_model::domain::parse_duration;
 use std::convert::Infallible;
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
+/// The address of the first node of `hourmark dev`, and of a node with default settings.
+pub const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
 
-/// Which servers to ask.
+/// What to do if nothing listens on [`DEFAULT_SERVER`].
+pub const NO_LOCAL_NODE: &str =
+    "Start a local cluster with `hourmark dev`, or pass a node's address with --server URL.";
+
+/// The servers to connect to, and the credentials for them.
 #[derive(Debug, clap::Args)]
 pub struct Connection {
-    /// A node's HTTP address, or a proxy's URL; repeat it or use commas for several: the next is asked when one does not answer
+    /// HTTP address of a node or proxy. Give several, separated by commas, for failover
     #[arg(
         short = 's',
         long = "server",
@@ -25,16 +31,16 @@ pub struct Connection {
         default_value = DEFAULT_SERVER
     )]
     servers: Vec<String>,
-    /// For https: a file with the certificate of the CA that has signed the server's [default: the system's CAs]
+    /// CA certificate for verifying an https server [default: the system's CAs]
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CA"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
     ca: Option<PathBuf>,
-    /// The key for a cluster that has keys. Other users of this machine can see flags, but not the variable
+    /// API key. Prefer the environment variable, because other users of this machine can see flags
     #[arg(long, value_name = "SECRET", env = unless_empty("HOURMARK_KEY"), hide_env_values = true, value_parser = secret)]
     key: Option<Secret>,
-    /// For a server that asks for one: a file with this client's certificate
+    /// Client certificate, if the server requires one
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CERT"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
     cert: Option<PathBuf>,
-    /// A file with the private key of --cert [default: that file with .key at its end, or else that file itself]
+    /// Private key for --cert [default: the .key file next to the certificate, or the certificate file]
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CERT_KEY"), hide_env_values = true, value_hint = clap::ValueHint::FilePath)]
     cert_key: Option<PathBuf>,
 }
@@ -79,16 +85,32 @@ impl Connection {
         if !self.key.as_ref().is_none_or(is_plain) {
             return Err(Failure::new(
                 Exit::Usage,
-                "--key or HOURMARK_KEY is empty, or has blanks or other characters that no key has",
+                "the API key in --key or HOURMARK_KEY is empty, or contains spaces or other invalid characters",
             ));
         }
         credentials.key.clone_from(&self.key);
         Ok(credentials)
     }
 
-    /// Creates a client of these servers. It prints a line to stderr when an answer takes long.
+    /// Creates a client for these servers, which reports long waits on stderr.
+    ///
+    /// In a terminal, a closed default port means that the user has not started a node, so the client fails immediately. A script may
+    /// have started a node just now, and so may a user who passes `--timeout`, so they get a [`Connection::patient_client`].
     pub fn client(&self) -> Result<Client, Failure> {
+        let client = self.patient_client()?;
+        let is_interactive = io::stdout().is_terminal() && io::stderr().is_terminal();
+        // Each command declares its own `--timeout` with a default, so the parsed value does not show whether the flag was given.
+        let has_timeout = std::env::args_os().any(|argument| argument.as_encoded_bytes().starts_with(b"--timeout"));
+        Ok(if self.is_default() && is_interactive && !has_timeout { client.failing_fast() } else { client })
+    }
+
+    /// Creates a client that retries until the timeout, also if it has never reached a server.
+    pub fn patient_client(&self) -> Result<Client, Failure> {
         Ok(Client::with(&self.servers, &self.credentials()?)?.notifying(|line| tell(line)))
+    }
+
+    fn is_default(&self) -> bool {
+        self.servers == [DEFAULT_SERVER]
     }
 }
 
@@ -98,6 +120,6 @@ const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 /// Parses the value of a `--timeout`: a duration with a unit, or a number of seconds.
 pub fn timeout(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().map(Duration::from_secs);
-    let duration = seconds.or_else(|| parse_duration(text)).ok_or("write it like 60s, 2m or 500ms")?;
-    if duration > TIMEOUT_MAX { Err("takes a year at most".into()) } else { Ok(duration) }
+    let duration = seconds.or_else(|| parse_duration(text)).ok_or("expected a duration such as 60s, 2m or 500ms")?;
+    if duration > TIMEOUT_MAX { Err("the maximum is one year".into()) } else { Ok(duration) }
 }

@@ -1,5 +1,6 @@
 //! How a command fails: an exit code that scripts can rely on, and a message that says what to do.
 
+use super::connection::{DEFAULT_SERVER, NO_LOCAL_NODE};
 use super::process::tell;
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config, hourmark_node as node};
@@ -67,18 +68,18 @@ impl From<client::Error> for Failure {
     fn from(error: client::Error) -> Self {
         match &error {
             client::Error::Address { .. } => {
-                Failure::new(Exit::Usage, format!("{error} (given by --server or HOURMARK_SERVER)"))
+                Failure::new(Exit::Usage, format!("{error} (from --server or HOURMARK_SERVER)"))
             }
             client::Error::Refused(response) => match (response.status, response.code.as_str()) {
                 (404, "unknown_app" | "no_events" | "unknown_node" | "no_such_key") => {
                     Failure::new(Exit::NotFound, response.detail.clone())
                 }
                 (404, "not_found") => {
-                    Failure::new(Exit::Failed, format!("{error}\nIs that node older than this program?"))
+                    Failure::new(Exit::Failed, format!("{error}\nThe node may run an older version than this command."))
                 }
                 (401, "key_required") => Failure::new(
                     Exit::Usage,
-                    format!("{} needs a key: give it in HOURMARK_KEY or --key", response.server),
+                    format!("{} requires an API key; set HOURMARK_KEY or pass --key", response.server),
                 ),
                 (400, "tls_required")
                 | (401, "unknown_key" | "key_expired")
@@ -88,13 +89,16 @@ impl From<client::Error> for Failure {
                 (400, code) if code != "http_400" => Failure::new(Exit::Usage, response.detail.clone()),
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },
+            client::Error::Unavailable { was_reached: false, servers, last, .. } if servers == DEFAULT_SERVER => {
+                Failure::new(Exit::Unavailable, format!("cannot connect to {last}\n{NO_LOCAL_NODE}"))
+            }
             client::Error::Unavailable { was_reached, .. } => {
                 let message = error.to_string();
                 let hint = match was_reached {
                     // The node has named the cause, and what to look for.
                     true if message.contains("`hourmark status`") => "",
-                    true => "\nA node was reached: `hourmark status` shows whether a majority is there.",
-                    false => "\nIs a node running? Name others with --server URL.",
+                    true => "\nRun `hourmark status` to check whether a majority of the nodes is up.",
+                    false => "\nCheck that the node is running, or pass other nodes with --server URL.",
                 };
                 Failure::new(Exit::Unavailable, message + hint)
             }
@@ -103,7 +107,9 @@ impl From<client::Error> for Failure {
             }
             client::Error::Foreign { .. } => Failure::new(
                 Exit::Failed,
-                format!("{error}\nIs --server the HTTP address of a node of this version (not its cluster address)?"),
+                format!(
+                    "{error}\nCheck that --server is a node's HTTP address, not its cluster address, and that the versions match."
+                ),
             ),
         }
     }

@@ -12,6 +12,7 @@ pub mod commands;
 mod confirm;
 pub mod connection;
 pub mod failure;
+pub mod help;
 pub mod output;
 pub mod process;
 mod queries;

@@ -1,5 +1,6 @@
 //! What commands need of the process that they run in: stderr, variables, cores, and the shell that started it.
 
+use crate::output::screen::wrap_words;
 use std::fmt::Display;
 use std::io::Write as _;
 
@@ -8,8 +9,17 @@ pub fn unless_empty(variable: &'static str) -> Option<&'static str> {
     std::env::var_os(variable).is_none_or(|value| !value.is_empty()).then_some(variable)
 }
 
-/// Prints a line to stderr. Ignores errors, because stderr may be closed.
-pub fn tell(line: impl Display) {
+/// Prints a message to stderr. On a terminal, long lines are wrapped at word boundaries. Indented lines are commands to paste, and are
+/// never wrapped.
+pub fn tell(message: impl Display) {
+    match terminal_size::terminal_size_of(std::io::stderr()) {
+        Some((width, _)) => tell_verbatim(wrap_words(&message.to_string(), width.0.into())),
+        None => tell_verbatim(message),
+    }
+}
+
+/// Prints a line to stderr without wrapping it. Ignores errors, because stderr may be closed.
+pub fn tell_verbatim(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 

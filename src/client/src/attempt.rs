@@ -80,7 +80,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
         }
     };
     let cause = Cause::Timeout { was_connected: true };
-    let late = |_| Failed { why: "no answer in time".into(), pause: Duration::ZERO, cause };
+    let late = |_| Failed { why: "the request timed out".into(), pause: Duration::ZERO, cause };
     tokio::time::timeout(limit, begin).await.map_err(late)?
 }
 
@@ -89,13 +89,14 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
     if let Some(target) = response.headers().get(header::LOCATION).filter(|_| status.is_redirection()) {
         let target = String::from_utf8_lossy(target.as_bytes());
         let target = without_secret(target.split('?').next().unwrap_or_default());
-        let why = format!("it redirects ({status}) to {target:?}; name the address that serves Hourmark itself");
+        let why =
+            format!("the server redirects ({status}) to {target:?}; use the address that serves Hourmark directly");
         return Err(Failed { why, pause, cause: Cause::Lasting });
     }
     let mut body = BytesMut::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| broken(&error))? {
         if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-            let why = format!("an answer over {ANSWER_BYTES_MAX} bytes");
+            let why = format!("the response is larger than {ANSWER_BYTES_MAX} bytes");
             return Err(Failed { why, pause, cause: Cause::Passing });
         }
         body.extend_from_slice(&chunk);
@@ -117,7 +118,7 @@ fn broken(error: &reqwest::Error) -> Failed {
     let (why, cause) = match tls::explain(error).filter(|_| error.is_connect() || tls::is_alert(error)) {
         Some(why) => (why, Cause::Lasting),
         None if error.is_timeout() => {
-            ("no answer in time".into(), Cause::Timeout { was_connected: !error.is_connect() })
+            ("the request timed out".into(), Cause::Timeout { was_connected: !error.is_connect() })
         }
         None => (innermost(error), if error.is_connect() { Cause::Unconnected } else { Cause::Passing }),
     };
@@ -144,7 +145,7 @@ impl Reply {
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         serde_json::from_slice(&self.body).map_err(|error| {
             let is_json = error.is_data() && self.body.trim_ascii_start().starts_with(b"{");
-            let why = if is_json { error.to_string() } else { format!("it sent {}", page::quote(&self.body)) };
+            let why = if is_json { error.to_string() } else { format!("the server sent {}", page::quote(&self.body)) };
             Error::Foreign { server: self.server.clone(), why }
         })
     }
@@ -182,14 +183,14 @@ impl Reply {
     /// Describes a refusal that is not a node's.
     fn foreign(&self) -> String {
         let advice = match self.status {
-            StatusCode::UNAUTHORIZED => "; write its user and password into the URL: https://USER:PASSWORD@HOST",
-            StatusCode::NOT_FOUND => "; is a prefix missing in the URL?",
+            StatusCode::UNAUTHORIZED => "; put the user name and password in the URL: https://USER:PASSWORD@HOST",
+            StatusCode::NOT_FOUND => "; check whether the URL needs a path prefix",
             StatusCode::PAYLOAD_TOO_LARGE => {
-                "; raise its limit for bodies (nginx: client_max_body_size), or send smaller ones"
+                "; raise the proxy's body size limit (nginx: client_max_body_size), or send smaller requests"
             }
-            StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => "; is a node running behind it?",
+            StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => "; check that a node is running behind the proxy",
             _ => "",
         };
-        format!("a proxy or another server answers {} with {}{advice}", self.status, page::quote(&self.body))
+        format!("a proxy or another server returned {} with {}{advice}", self.status, page::quote(&self.body))
     }
 }

@@ -33,8 +33,8 @@ impl Download {
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let why = match tokio::time::timeout(self.pause_max, self.response.chunk()).await {
             Ok(Ok(part)) => return Ok(part),
-            Ok(Err(_)) => "the connection ended; the node's log may say why".to_owned(),
-            Err(_) => format!("nothing came for {}", in_seconds(self.pause_max)),
+            Ok(Err(_)) => "the connection was closed; check the node's log for the cause".to_owned(),
+            Err(_) => format!("no data arrived for {}", in_seconds(self.pause_max)),
         };
         Err(Error::BrokenOff { server: self.server.clone(), why })
     }

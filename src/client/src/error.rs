@@ -6,7 +6,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The address of a server is invalid.
-    #[error("server {address:?}: {why}")]
+    #[error("invalid server address {address:?}: {why}")]
     Address {
         /// What was given.
         address: String,
@@ -17,7 +17,7 @@ pub enum Error {
     #[error(transparent)]
     Refused(Box<ErrorResponse>),
     /// No server gave an answer in time. It is unknown whether the request had an effect.
-    #[error("no answer within {} from {servers}; last: {last}", in_seconds(*waited))]
+    #[error("no response from {servers} within {}; last error: {last}", in_seconds(*waited))]
     Unavailable {
         /// The servers that were asked.
         servers: String,
@@ -37,7 +37,7 @@ pub enum Error {
         why: String,
     },
     /// A download has begun, but its end did not come.
-    #[error("the answer of {server} broke off: {why}")]
+    #[error("the response from {server} is incomplete: {why}")]
     BrokenOff {
         /// The server that answered.
         server: String,
@@ -45,7 +45,7 @@ pub enum Error {
         why: String,
     },
     /// The answer is not one of Hourmark.
-    #[error("{server} gave no answer of Hourmark: {why}")]
+    #[error("unexpected response from {server}: {why}")]
     Foreign {
         /// The server that answered.
         server: String,
@@ -56,7 +56,7 @@ pub enum Error {
 
 /// A refusal, from an RFC 9457 `application/problem+json` document.
 #[derive(Debug, thiserror::Error)]
-#[error("{server} refused with {status} {code}: {detail}")]
+#[error("{server} returned {status} {code}: {detail}")]
 pub struct ErrorResponse {
     /// The server that refused.
     pub server: String,

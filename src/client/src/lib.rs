@@ -31,6 +31,7 @@ use servers::Servers;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Limit for connecting to a server.
@@ -61,9 +62,12 @@ pub struct Client {
     credentials: Credentials,
     /// [`ATTEMPT_TIMEOUT`]; less in tests.
     attempt_timeout: Duration,
-    /// Gets a line when there is no answer for long; `has_notified` is set until there is one.
+    /// Called with a message when `is_retrying` becomes true.
     notify: Option<fn(&str)>,
-    has_notified: AtomicBool,
+    /// Whether requests have been failing for [`NOTIFY_AFTER`]. The next response resets it.
+    is_retrying: watch::Sender<bool>,
+    /// Set by [`Client::failing_fast`], and reset by the first connection.
+    fails_fast: AtomicBool,
 }
 
 /// Methods that change something.
@@ -173,7 +177,8 @@ impl Client {
             credentials: credentials.clone(),
             attempt_timeout: ATTEMPT_TIMEOUT,
             notify: None,
-            has_notified: AtomicBool::new(false),
+            is_retrying: watch::Sender::new(false),
+            fails_fast: AtomicBool::new(false),
         })
     }
 
@@ -182,8 +187,7 @@ impl Client {
         let is_https = self.servers.has_tls() && security.https;
         let server = format!("{}://{address}", if is_https { "https" } else { "http" });
         if security.needs_key && self.servers.has_tls() && !is_https {
-            let why =
-                "it speaks no TLS, and a key for https is not sent without; name the nodes themselves in --server";
+            let why = "the node does not use TLS, so the API key was not sent to it; pass the addresses of the nodes to --server";
             return Err(Error::Unreachable { server, why: why.to_owned() });
         }
         let mut credentials = self.credentials.clone();
@@ -196,6 +200,17 @@ impl Client {
     /// an answer.
     pub fn notifying(self, notify: fn(&str)) -> Client {
         Client { notify: Some(notify), ..self }
+    }
+
+    /// Makes requests fail without a retry if they cannot connect, until a server has been reached once.
+    pub fn failing_fast(self) -> Client {
+        Client { fails_fast: AtomicBool::new(true), ..self }
+    }
+
+    /// Waits until a request has been failing for a second, and is being retried.
+    pub async fn retrying(&self) {
+        let mut is_retrying = self.is_retrying.subscribe();
+        is_retrying.wait_for(|is_retrying| *is_retrying).await.expect("the client owns the sender");
     }
 
     /// Sends a GET request to any server and parses the JSON answer. `path` includes the query.
@@ -313,7 +328,8 @@ impl Client {
             };
             match attempted {
                 Ok(reply) => {
-                    self.has_notified.store(false, Ordering::Relaxed);
+                    self.is_retrying.send_replace(false);
+                    self.fails_fast.store(false, Ordering::Relaxed);
                     self.servers.succeeded(server);
                     return Ok(reply);
                 }
@@ -331,6 +347,11 @@ impl Client {
                     // If the attempt was cut short by the end of the retries, the reason before it says more.
                     if last.is_empty() || !(is_timeout && time_left < attempt_max) {
                         last = format!("{base}: {}", failed.why);
+                    }
+                    if was_reached {
+                        self.fails_fast.store(false, Ordering::Relaxed);
+                    } else if self.fails_fast.load(Ordering::Relaxed) {
+                        break;
                     }
                     // Only after a timeout: the first attempt must not wait long for a silent server.
                     if is_timeout {
@@ -351,11 +372,10 @@ impl Client {
 
     /// Reports why there is no answer yet, at most once until there is one.
     fn notify(&self, last: &str, gives_up: Instant) {
-        if let Some(notify) = self.notify
-            && !self.has_notified.swap(true, Ordering::Relaxed)
-        {
+        let was_retrying = self.is_retrying.send_replace(true);
+        if let Some(notify) = self.notify.filter(|_| !was_retrying) {
             let left = in_seconds(gives_up.saturating_duration_since(Instant::now()));
-            notify(&format!("no answer yet from {last}; trying for {left} more"));
+            notify(&format!("no response yet from {last}; retrying for another {left}"));
         }
     }
 }

@@ -16,9 +16,9 @@ pub fn quote(body: &[u8]) -> String {
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     let quoted: String = words.join(" ").chars().take(QUOTED_MAX).collect();
     match (is_page, quoted.is_empty()) {
-        (true, true) => "a page".to_owned(),
+        (true, true) => "an HTML page".to_owned(),
         (true, false) => format!("the page \"{quoted}\""),
-        (false, true) => "no text".to_owned(),
+        (false, true) => "an empty body".to_owned(),
         (false, false) => format!("the text \"{quoted}\""),
     }
 }
@@ -30,9 +30,9 @@ mod tests {
     #[test]
     fn any_answer_becomes_a_short_line() {
         assert_eq!(quote(b"<html>\r\n<head><TITLE lang=en>502 Bad\n Gateway</TITLE>"), "the page \"502 Bad Gateway\"");
-        assert_eq!(quote(b" <h1>no</h1>"), "a page");
+        assert_eq!(quote(b" <h1>no</h1>"), "an HTML page");
         assert_eq!(quote(b"no \x1b[2J\nupstream"), "the text \"no [2J upstream\"");
-        assert_eq!(quote(b""), "no text");
+        assert_eq!(quote(b""), "an empty body");
         assert_eq!(quote("ä".repeat(99_999).as_bytes()).chars().count(), QUOTED_MAX + 11);
     }
 }

@@ -139,12 +139,12 @@ pub fn without_secret(address: &str) -> String {
 fn url(address: &str) -> Result<String, String> {
     let address = address.trim();
     let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-    let url = reqwest::Url::parse(&url).map_err(|error| format!("{error}; write it like http://127.0.0.1:3600"))?;
+    let url = reqwest::Url::parse(&url).map_err(|error| format!("{error}; use the form http://127.0.0.1:3600"))?;
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(format!("{} is not spoken here, only http and https", url.scheme()));
+        return Err(format!("the scheme {} is not supported; use http or https", url.scheme()));
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return Err("a server has no query; write it like http://127.0.0.1:3600".into());
+        return Err("the URL must not have a query string; use the form http://127.0.0.1:3600".into());
     }
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }

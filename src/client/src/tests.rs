@@ -87,12 +87,29 @@ async fn gives_up_at_the_timeout_and_says_why_the_last_attempt_failed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn failing_fast_gives_up_without_a_connection_but_retries_a_server_that_responds() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    pace_clock();
+    let dead = closed_port().await;
+    let client = Client::new(std::slice::from_ref(&dead.address)).unwrap().failing_fast();
+    let error = client.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
+    assert!(matches!(error, Error::Unavailable { was_reached: false, waited, .. } if waited.as_secs() < 10), "{error}");
+
+    let busy_once = async || match REQUESTS.fetch_add(1, Ordering::Relaxed) {
+        0 => problem(503, "unavailable"),
+        _ => "7".into_response(),
+    };
+    let client = Client::new(&[serve(Router::new().route("/x", get(busy_once))).await]).unwrap().failing_fast();
+    assert_eq!(client.ask::<u64>("/x", Duration::from_secs(20)).await.unwrap(), 7);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_server_is_given_up_at_the_timeout() {
     pace_clock();
     let silent = serve(Router::new().route("/x", get(std::future::pending::<()>))).await;
     let client = Client::new(&[silent]).unwrap();
     let error = client.ask::<u64>("/x", Duration::from_millis(150)).await.unwrap_err();
-    assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("no answer in time")), "{error}");
+    assert!(matches!(&error, Error::Unavailable { last, .. } if last.contains("the request timed out")), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -263,7 +280,7 @@ async fn what_a_proxy_answers_is_named_in_one_line_at_once() {
         (302, "Found", "redirects (302 Found) to \"https://login.test/\""),
         (401, "Sign in", "401 Unauthorized with the page \"Sign in\""),
         (413, "Too large", "client_max_body_size"),
-        (502, "Bad Gateway", "is a node running behind it?"),
+        (502, "Bad Gateway", "check that a node is running behind the proxy"),
         (200, "Welcome", "it sent the page \"Welcome\""),
     ] {
         let asked = Arc::new(AtomicUsize::new(0));
@@ -299,5 +316,5 @@ async fn a_proxy_without_a_node_is_passed_over_and_events_wait_for_it() {
 async fn a_server_that_speaks_no_tls_is_named_at_once() {
     let plain = format!("https://{}", serve(Router::new()).await);
     let error = Client::new(&[plain]).unwrap().ask::<u64>("/x", Duration::from_secs(20)).await.unwrap_err();
-    assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not speak TLS")), "{error}");
+    assert!(matches!(&error, Error::Unreachable { why, .. } if why.contains("does not use TLS")), "{error}");
 }

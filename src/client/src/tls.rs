@@ -42,9 +42,10 @@ impl Credentials {
         let own = PrivateKeyDer::from_pem_slice(&text)
             .ok()
             .and_then(|key| CertifiedKey::from_der(chain, key, &provider()).ok());
-        self.own = Some(Arc::new(
-            own.ok_or_else(|| format!("its private key is not in {}; name that with --cert-key", key.display()))?,
-        ));
+        self.own =
+            Some(Arc::new(own.ok_or_else(|| {
+                format!("no private key found in {}; pass the key file with --cert-key", key.display())
+            })?));
         Ok(())
     }
 
@@ -97,7 +98,7 @@ fn read(file: &Path) -> Result<Vec<u8>, String> {
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let all: Vec<_> = CertificateDer::pem_slice_iter(&read(file)?).flatten().collect();
     match all.is_empty() {
-        true => Err("it has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----".to_owned()),
+        true => Err("the file contains no PEM certificate, which starts with -----BEGIN CERTIFICATE-----".to_owned()),
         false => Ok(all),
     }
 }
@@ -124,15 +125,15 @@ fn refusal<'a>(mut error: &'a (dyn std::error::Error + 'static)) -> Option<&'a r
 pub fn explain(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     Some(match refusal(error)? {
         rustls::Error::InvalidCertificate(why) => explain_certificate(why),
-        rustls::Error::InvalidMessage(_) => "it does not speak TLS; try http://".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the server does not use TLS; try http://".to_owned(),
         rustls::Error::AlertReceived(AlertDescription::CertificateRequired) => {
-            "it asks for a client's certificate; name one with --cert".to_owned()
+            "the server requires a client certificate; pass one with --cert".to_owned()
         }
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            "it says that the certificate of --cert has expired".to_owned()
+            "the server rejected the client certificate (--cert) because it has expired".to_owned()
         }
         rustls::Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::DecryptError) => {
-            "it does not trust the CA that has signed the certificate of --cert".to_owned()
+            "the server does not trust the CA that signed the client certificate (--cert)".to_owned()
         }
         other => format!("TLS failed: {other}"),
     })
@@ -141,18 +142,18 @@ pub fn explain(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 fn explain_certificate(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is not signed by a CA that is trusted here; name the CA's certificate with --ca".to_owned()
+            "the server's certificate is not signed by a trusted CA; pass the CA certificate with --ca".to_owned()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "its certificate has expired, or this machine's clock is wrong".to_owned()
+            "the server's certificate has expired, or this machine's clock is wrong".to_owned()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "its certificate is for another host name; use a name that it has as a subject alternative name".to_owned()
+            "the server's certificate is for another host name; use one of its subject alternative names".to_owned()
         }
         CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
-            "its certificate is that of a CA; make one with basicConstraints=CA:FALSE, and name that with --ca"
+            "the server uses a CA certificate; give the server a certificate with basicConstraints=CA:FALSE, and pass that to --ca"
                 .to_owned()
         }
-        other => format!("its certificate is refused: {other}"),
+        other => format!("the server's certificate is invalid: {other}"),
     }
 }

@@ -381,7 +381,10 @@ pub const SETTINGS: &[Setting] = &[
               seconds of a leader failure.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.election_timeout_min, Duration::from_millis(50)..=MINUTE),
+        kind: Kind::Duration(
+            |config| &mut config.election_timeout_min,
+            Duration::from_millis(50)..=Duration::from_secs(2),
+        ),
     },
     Setting {
         name: "election_timeout_max",
@@ -393,7 +396,7 @@ pub const SETTINGS: &[Setting] = &[
         is_basic: false,
         kind: Kind::Duration(
             |config| &mut config.election_timeout_max,
-            Duration::from_millis(100)..=Duration::from_secs(120),
+            Duration::from_millis(100)..=Duration::from_secs(3),
         ),
     },
     Setting {

@@ -2,6 +2,7 @@
 //! node.
 
 mod fake;
+mod help;
 mod query;
 mod send;
 mod status;

@@ -28,7 +28,7 @@ async fn query_pages_through_hours_and_merges_days_on_the_server() {
 #[tokio::test]
 async fn query_says_what_is_not_there_and_exits_with_3() {
     let fake = Fake::start().await;
-    for (app, part) in [("nobody", "no app"), ("idle", "idle has no events to 2026-11-22")] {
+    for (app, part) in [("nobody", "no app"), ("idle", "no events for app \"idle\" until 2026-11-22")] {
         let ran = hourmark(&["query", app, "--to", "2026-11-22", "--server", &fake.address], b"").await;
         assert_eq!((ran.code, ran.stdout.as_str()), (3, ""));
         assert!(ran.stderr.contains(part), "{}", ran.stderr);
@@ -42,7 +42,7 @@ async fn an_export_that_breaks_off_fails_and_leaves_the_file_as_it_was() {
     let path = file(&directory, "apps.csv", b"earlier");
     for target in [path.as_str(), "-"] {
         let ran = hourmark(&["export", target, "--server", &fake.address], b"").await;
-        assert!(ran.code == 4 && ran.stderr.contains("broke off"), "{}", ran.stderr);
+        assert!(ran.code == 4 && ran.stderr.contains("is incomplete"), "{}", ran.stderr);
     }
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "earlier");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);

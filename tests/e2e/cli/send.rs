@@ -57,7 +57,7 @@ async fn rejected_lines_carry_the_files_line_numbers_in_order() {
 
         let ran = hourmark(&[&common[..], &["-o", "json"]].concat(), b"").await;
         assert_eq!((ran.code, ran.counts()), (1, [495, 0, 4]));
-        let (rejected, advice) = ran.stderr.split_once("To take this import back").unwrap();
+        let (rejected, advice) = ran.stderr.split_once("To undo this import").unwrap();
         assert!(advice.ends_with(" --lines 3,77,200,499\n"), "{advice}");
         let told: Vec<_> =
             rejected.lines().map(|line| line.split(": ").take(2).collect::<Vec<_>>().join(" ")).collect();
@@ -68,7 +68,7 @@ async fn rejected_lines_carry_the_files_line_numbers_in_order() {
         assert_eq!(fake.take_events(), 495);
 
         let ran = hourmark(&[&common[..], &["--rejects", &rejects]].concat(), b"").await;
-        assert_eq!((ran.code, ran.stderr), (1, format!("To take this import back{advice}")));
+        assert_eq!((ran.code, ran.stderr), (1, format!("To undo this import{advice}")));
         let written: Vec<serde_json::Value> = std::fs::read_to_string(&rejects)
             .unwrap()
             .lines()

@@ -31,7 +31,7 @@ async fn a_node_that_answers_in_anothers_place_is_not_taken_for_it() {
 
     let ran = hourmark(&["verify", "--server", &fake.address], b"").await;
     assert_eq!((ran.code, ran.stdout.as_str()), (1, ""));
-    for part in [&fake.address, "node 2 (node-2)", "node 1 answered", "--http-addr"] {
+    for part in [&fake.address, "address of node-2 (node 2)", "node-1 (node 1) responded", "--http-addr"] {
         assert!(ran.stderr.contains(part), "{}", ran.stderr);
     }
 }
@@ -42,7 +42,7 @@ async fn verify_compares_those_that_answer_and_names_the_others() {
     fake.add_node(&reserve_address());
     let ran = hourmark(&["verify", "--server", &fake.address, "--timeout", "10s", "-o", "json"], b"").await;
     assert_eq!(ran.code, 1);
-    assert!(ran.stderr.contains("node-2 did not answer: not compared"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("node-2 did not respond, so it was not compared"), "{}", ran.stderr);
     assert_eq!(ran.json()["replicas"][0]["digest"], "abc");
     assert_eq!(ran.json()["not_compared"], serde_json::json!(["node-2"]));
 }

@@ -1,49 +1,7 @@
-//! Help texts, usage errors and commands that need no node.
+//! Usage errors and commands that need no node.
 
 use super::{file, hourmark, hourmark_in};
 use crate::support::{reserve_address, reserve_ports};
-use std::path::{Path, PathBuf};
-
-#[tokio::test]
-async fn help_texts_are_the_golden_ones() {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/help");
-    for (name, arguments) in [
-        ("hourmark", &["--help"][..]),
-        ("start-short", &["start", "-h"]),
-        ("start", &["start", "--help"]),
-        ("dev", &["dev", "--help"]),
-        ("send", &["send", "--help"]),
-        ("top", &["top", "--help"]),
-        ("query", &["query", "--help"]),
-        ("apps", &["apps", "--help"]),
-        ("export", &["export", "--help"]),
-        ("status", &["status", "--help"]),
-        ("erase", &["erase", "--help"]),
-        ("settings", &["settings", "--help"]),
-        ("verify", &["verify", "--help"]),
-        ("bench", &["bench", "--help"]),
-        ("bench-query", &["bench", "query", "--help"]),
-        ("bench-local", &["bench", "local", "--help"]),
-        ("drain", &["drain", "--help"]),
-        ("remove", &["remove", "--help"]),
-        ("key", &["key", "--help"]),
-        ("key-create", &["key", "create", "--help"]),
-        ("certs", &["certs", "--help"]),
-        ("join-token", &["join-token", "--help"]),
-        ("audit", &["audit", "--help"]),
-        ("completions", &["completions", "--help"]),
-        ("man", &["man", "--help"]),
-    ] {
-        let ran = hourmark(arguments, b"").await;
-        assert_eq!((ran.code, ran.stderr.as_str()), (0, ""));
-        let path: PathBuf = golden.join(format!("{name}.txt"));
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&path, &ran.stdout).unwrap();
-        }
-        let expected = std::fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(ran.stdout, expected, "run with UPDATE=1 to rewrite {}", path.display());
-    }
-}
 
 #[tokio::test]
 async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {

@@ -3,6 +3,7 @@
 pub mod openapi;
 #[path = "../../../cluster/tests/replication/ports.rs"]
 mod ports;
+pub mod terminal;
 
 pub use ports::{reserve_address, reserve_ports};
 

@@ -14,7 +14,7 @@ use hourmark_model::zone::Zone;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
-/// List the apps that have events, with their first and last hour
+/// List apps, with their first and last hour
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -22,13 +22,13 @@ Examples:
   hourmark apps --contains pay
   hourmark apps --prefix shop- -o csv
 
-`hourmark top` ranks them, `hourmark query APP` shows one.")]
+Use `hourmark top` to rank apps, and `hourmark query APP` to show one app.")]
 pub struct Arguments {
-    /// How many apps, by name [default: all]
+    /// Number of apps to show, in name order [default: all]
     #[arg(short = 'n', long, value_name = "NUMBER")]
     limit: Option<NonZeroUsize>,
-    /// The time zone of the table: Europe/Paris or +05:30 [default: UTC]
-    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    /// Time zone for the table: Europe/Paris or +05:30 [default: UTC]
+    #[arg(long, visible_alias = "timezone", value_name = "ZONE", allow_hyphen_values = true)]
     tz: Option<Zone>,
     #[command(flatten)]
     output: Output,
@@ -58,7 +58,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         Format::Table => table(&apps, &Clock::new(arguments.tz.clone()), &Screen::of_stdout()),
     })?;
     if apps.is_empty() && selection.prefix.is_none() && selection.contains.is_none() {
-        tell(format_args!("There are no events yet. Send some:\n  {}", asker.command("send FILE")));
+        tell(format_args!("The cluster has no events yet. To send a file:\n  {}", asker.command("send FILE")));
     }
     Ok(())
 }

@@ -13,33 +13,33 @@ use std::fs::File;
 use std::io::{ErrorKind, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
-/// Write the rollups of all apps to a file: CSV, NDJSON or Parquet
+/// Export statistics to CSV, NDJSON or Parquet
 ///
-/// A row for each app that has events in the range, or with --step for each app and step. Without a range it is of the last 24 hours.
-/// The apps are in no order, and times are UTC.
+/// Writes one row per app that has events in the range, or one row per app and step with --step. The default range is the last 24
+/// hours. Apps are not sorted, and times are in UTC.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   hourmark export apps.csv --last 7d
   hourmark export days.parquet --from 2026-11-01 --step day --tz Europe/Paris
-  hourmark export --format ndjson --prefix shop- --step hour --below 300 | jq .below.share
+  hourmark export --format ndjson --step hour --below 300 | jq .below.share
 
-FILE is replaced only by a whole export. On stdout, exit code 4 tells that one broke off.")]
+FILE is replaced only when the export is complete. When writing to stdout, exit code 4 means that the export is incomplete.")]
 pub struct Arguments {
-    /// The file; - or nothing is stdout
+    /// Output file, or - for stdout [default: stdout]
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Its format [default: as the name of FILE ends, csv on stdout]
+    /// File format [default: from the extension of FILE, or csv on stdout]
     #[arg(long, value_parser = ["csv", "ndjson", "parquet"])]
     format: Option<String>,
-    /// What each row is of, at most 2500 steps; weeks begin on Monday
+    /// Time span of each row, for at most 2500 steps. Weeks start on Monday
     #[arg(long, value_enum, default_value_t = Step::Total)]
     step: Step,
     #[command(flatten)]
     range: Range,
     #[command(flatten)]
     selection: Selection,
-    /// Only this app
+    /// Export only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
     #[command(flatten)]
@@ -63,7 +63,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let path = arguments.file.as_deref().filter(|path| *path != Path::new("-"));
     let format = arguments.format.as_deref().map_or_else(|| format_of(path), Ok)?;
     if format == "parquet" && path.is_none() && std::io::stdout().is_terminal() {
-        return Err(Failure::new(Exit::Usage, "a terminal cannot show Parquet: name a FILE"));
+        return Err(Failure::new(Exit::Usage, "cannot write Parquet to a terminal; give an output file"));
     }
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let mut download =
@@ -87,7 +87,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
             Some(app) => hints::for_app(&asker, app, &clock).await,
             None => hints::for_range(&asker, selection, &clock, None, &again).await,
         };
-        tell(format_args!("no events {times}, so there are no rows{hint}"));
+        tell(format_args!("no events {times}, so the export has no rows{hint}"));
     } else if let Some((name, rows)) = name.zip(rows) {
         tell(format_args!("{name}: {rows} {} {times}", if rows == 1 { "row" } else { "rows" }));
     }
@@ -98,11 +98,11 @@ fn format_of(path: Option<&Path>) -> Result<&'static str, Failure> {
     let Some(path) = path else { return Ok("csv") };
     match path.extension().unwrap_or_default().to_string_lossy().to_lowercase().as_str() {
         "csv" => Ok("csv"),
-        "ndjson" | "jsonl" => Ok("ndjson"),
+        "ndjson" | "jsonl" | "json" => Ok("ndjson"),
         "parquet" => Ok("parquet"),
         _ => {
-            let advice = "does not end in .csv, .ndjson or .parquet: give --format, or --app if it is an app";
-            Err(Failure::new(Exit::Usage, format!("the name of the file {} {advice}", path.display())))
+            let advice = "does not end in .csv, .ndjson or .parquet; pass --format, or use --app to export one app";
+            Err(Failure::new(Exit::Usage, format!("the file name {} {advice}", path.display())))
         }
     }
 }
@@ -128,7 +128,7 @@ async fn save(download: &mut Download, path: &Path) -> Result<Option<u64>, Failu
     };
     let saved = tokio::select! {
         saved = write => saved,
-        () = signals.next() => Err(Failure::new(Exit::Failed, "stopped by a signal")),
+        () = signals.next() => Err(Failure::new(Exit::Failed, "interrupted")),
     };
     saved.map_err(|failure: Failure| {
         // The failure that led here says more than one of this would.

@@ -170,7 +170,7 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),
         () = signals.next() => "received a shutdown signal",
-        () = parent_gone(), if exit_with_parent => "the parent process has exited",
+        () = parent_gone(), if exit_with_parent => "the parent process is stopping",
     };
     tell(format_args!("stopping: {reason}"));
     // An error means that the node has ended by itself; its outcome is read below.

@@ -51,7 +51,7 @@ pub fn curve(title: &str, points: &[(i64, f64)], ends: [&str; 2], screen: &Scree
             *held = Some(value.max(held.unwrap_or(0.0)));
         }
     }
-    let merged = if steps_each > 1 { format!(", the highest of each {steps_each}") } else { String::new() };
+    let merged = if steps_each > 1 { format!(", maximum of every {steps_each} steps") } else { String::new() };
     let mut text = screen.wrap(&format!("{title}{merged}"));
     let gap = usize::from(width_each > 2);
     for line in (0..HEIGHT).rev() {
@@ -94,6 +94,6 @@ mod tests {
         let points: Vec<_> = (0..5000).map(|place| (place, if place == 2500 { 900.0 } else { 1.0 })).collect();
         let text = curve("p99", &points, ["a", "b"], &Screen::plain(80, true));
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-        assert!(text.starts_with("p99, the highest of each 67\n") && text.matches('█').count() == HEIGHT, "{text}");
+        assert!(text.starts_with("p99, maximum of every 67 steps\n") && text.matches('█').count() == HEIGHT, "{text}");
     }
 }

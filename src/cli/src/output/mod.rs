@@ -17,19 +17,19 @@ use unicode_width::UnicodeWidthStr as _;
 /// The format of an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Columns for people.
+    /// Aligned columns
     Table,
-    /// One JSON document.
+    /// One JSON document
     Json,
-    /// Comma-separated values with a header line.
+    /// Comma-separated values with a header line
     Csv,
 }
 
 /// The `-o` flag of every command with an answer.
 #[derive(Debug, clap::Args)]
 pub struct Output {
-    /// Form of the answer on stdout [default: table on a terminal and under watch, json otherwise]
-    #[arg(short = 'o', long = "output", value_name = "FORM", value_enum, hide_possible_values = false)]
+    /// Output format [default: table in a terminal or under `watch`, otherwise json]
+    #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, hide_possible_values = false)]
     format: Option<Format>,
 }
 

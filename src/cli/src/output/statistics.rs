@@ -4,8 +4,8 @@ use super::table::{Cell, Color, Column, NEEDED};
 use crate::queries::row::Row;
 use serde_json::value::RawValue;
 
-/// One number of a rollup.
-#[derive(Debug, Clone, Copy, PartialEq)]
+/// One number of a rollup. Columns are in the order of the variants.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 pub enum Statistic {
     /// The number of events.
     Count,
@@ -43,8 +43,7 @@ impl Statistic {
             "max" => Statistic::Max,
             "below" => Statistic::Below,
             "apdex" => Statistic::Apdex,
-            // Moves the point in the text: 99.9 / 100 is not the double that 0.999 is.
-            _ => Statistic::quantile(format!("{}e-2", name.strip_prefix('p')?).parse().ok()?),
+            _ => Statistic::quantile(parse_percentile(name)?),
         })
     }
 
@@ -172,6 +171,12 @@ impl Statistic {
         };
         Cell { text, tone }
     }
+}
+
+/// Converts a percentile such as `p99.9` to its quantile.
+pub fn parse_percentile(name: &str) -> Option<f64> {
+    // Moves the decimal point in the text, because 99.9 / 100 is not the same double as 0.999.
+    format!("{}e-2", name.strip_prefix('p')?).parse().ok()
 }
 
 /// Decimals for response times that stand in one column: three digits of the smallest, unless the largest would get long.

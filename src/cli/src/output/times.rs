@@ -59,9 +59,14 @@ impl Step {
         }
     }
 
-    /// The word for one.
+    /// The word for one step in a table.
     pub fn noun(self) -> &'static str {
-        if self == Step::Quarter { "quarter" } else { self.name() }
+        if self == Step::Quarter { "15-minute window" } else { self.name() }
+    }
+
+    /// The field of the JSON output that lists the steps.
+    pub fn json_field(self) -> String {
+        if self == Step::Quarter { "quarters".to_owned() } else { format!("{}s", self.name()) }
     }
 }
 
@@ -104,18 +109,17 @@ impl Clock {
         }
     }
 
-    /// The line that tells of a cut.
+    /// Formats the note that a range was rounded to whole windows.
     pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
-        let windows = if cut.is_in_hours() { "hours" } else { "quarters of an hour" };
-        let so = if is_same(&answered.from, &answered.to) {
-            "and none begins in this range: widen it".to_owned()
+        let window = if cut.is_in_hours() { "hour" } else { "15-minute window" };
+        if is_same(&answered.from, &answered.to) {
+            format!("note: no {window} starts in this range: use a wider range")
         } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
-            format!("so steps begin with the first one after midnight in {}", self.0)
+            format!("note: each step starts with the first {window} after midnight in {}", self.0)
         } else {
-            format!("so it is {}", self.range(answered))
-        };
-        format!("note: this is read in whole {windows}, {so}")
+            format!("note: range rounded to whole {window}s, {}", self.range(answered))
+        }
     }
 
     /// The first day of the day, week or month that a time is in.

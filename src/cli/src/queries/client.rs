@@ -14,13 +14,13 @@ use std::time::Duration;
 pub struct QueryFlags {
     #[command(flatten)]
     pub connection: Connection,
-    /// linearizable: contains all acked events; local: what the asked node has, at once, even without a majority
+    /// linearizable: include every acknowledged event. local: return the node's own data immediately, even without a majority
     #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
     consistency: Consistency,
-    /// With --consistency local: wait until the answer contains the write that gave this token
+    /// With --consistency local: wait until the result includes the write that returned this token
     #[arg(long, value_name = "TOKEN")]
     after: Option<String>,
-    /// Give up after this long without an answer
+    /// How long to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -106,14 +106,18 @@ fn failure(error: Error) -> Failure {
 fn in_flags(message: &str) -> Option<String> {
     let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
-    let why = ["from", "last", "compare", "below"].into_iter().fold(why.to_owned(), named);
-    let older = if why == "is not known here" { "\nIs that node older than this program?" } else { "" };
+    let why = ["from", "to", "last", "compare", "below"].into_iter().fold(why.to_owned(), named);
+    let older = if matches!(why.as_str(), "unknown parameter" | "is not known here") {
+        "\nThe node may run an older version than this command."
+    } else {
+        ""
+    };
     Some(format!("{}: {why}{older}", flag(name)))
 }
 
 /// The failure for an answer that cannot be read.
 pub fn unreadable(error: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Failed, format!("the server's answer is not one of this version: {error}"))
+    Failure::new(Exit::Failed, format!("cannot parse the server's response: {error}; check that the versions match"))
 }
 
 #[cfg(test)]
@@ -124,7 +128,9 @@ mod tests {
     fn a_refusal_names_flags() {
         assert_eq!(in_flags("parameter by: a change needs `compare`").unwrap(), "--by: a change needs --compare");
         assert_eq!(in_flags("parameter q: no").unwrap(), "--quantiles: no");
-        assert!(in_flags("parameter last: is not known here").unwrap().ends_with("older than this program?"));
+        assert!(
+            in_flags("parameter last: is not known here").unwrap().ends_with("an older version than this command.")
+        );
         assert_eq!(in_flags("no answer: parameter q: no"), None);
     }
 }

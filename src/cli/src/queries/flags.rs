@@ -1,58 +1,78 @@
-//! Flags of questions. Their values go to the node as they were written, so its clock decides what `yesterday` is.
+//! The flags that all query commands share.
+//!
+//! The node interprets their values, so its clock decides what `yesterday` is. Only other spellings of a value are translated here.
 
+use crate::output::statistics::parse_percentile;
 use crate::output::times::Clock;
 use crate::process::quoted;
+use cluster::environment::{SystemClock, WallClock};
+use hourmark_model::domain::parse_duration;
 use hourmark_model::zone::Zone;
+use jiff::Timestamp;
+use jiff::civil::Time;
+use std::convert::Infallible;
 
 /// Parameters of a question by name; those without a value are not sent.
 pub type Parameters = Vec<(&'static str, Option<String>)>;
 
-/// Which time.
-#[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Time")]
+/// The time range of a query.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "Time range")]
 pub struct Range {
-    /// Until now, from the window that was running so long ago: 30m, 24h, 7d, 2w
+    /// Time range ending now, rounded to whole windows: 30m, 24h, 7d, 2w
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["from", "to"])]
-    pub last: Option<String>,
-    /// Windows that begin at this time or later: 2026-11-22, 2026-11-22T20, 2026-11-22T20:30, RFC 3339, today, yesterday or -1h
+    last: Option<String>,
+    /// Start of the range: 2026-11-22, 2026-11-22T20:30, RFC 3339, 20:30 (today), today, yesterday or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
-    pub from: Option<String>,
-    /// Windows that begin before this time
+    from: Option<String>,
+    /// End of the range, exclusive. A window is included if it starts in the range
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
-    pub to: Option<String>,
-    /// The time zone of times, of days and of tables: Europe/Paris or +05:30 [default: UTC]
-    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    to: Option<String>,
+    /// Same as --last if the value is a duration, otherwise same as --from
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["last", "from"])]
+    since: Option<String>,
+    /// Time zone for the range, day boundaries and tables: Europe/Paris or +05:30 [default: UTC]
+    #[arg(long, visible_alias = "timezone", value_name = "ZONE", allow_hyphen_values = true)]
     pub tz: Option<Zone>,
 }
 
-/// Which apps.
+/// Filters on app names.
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Apps")]
 pub struct Selection {
-    /// Only apps whose names begin so
+    /// Filter apps by name prefix
     #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
-    /// Only apps whose names have this in them, in either case
+    /// Filter apps by substring, ignoring case
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub contains: Option<String>,
 }
 
-/// Which figures.
+/// The statistics to compute.
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Figures")]
+#[command(next_help_heading = "Statistics")]
 pub struct Measures {
-    /// Quantiles from 0 to 1, separated by commas [default: 0.5,0.9,0.95,0.99]
-    #[arg(long, value_name = "LIST")]
+    /// Quantiles or percentiles, separated by commas: 0.95 or p95 [default: 0.5,0.9,0.95,0.99]
+    #[arg(long, value_name = "LIST", value_parser = quantiles)]
     pub quantiles: Option<String>,
-    /// The share of events that took less than this: 300 (ms), 300ms or 0.3s
+    /// Show the share of events that were faster than this: 300 (ms), 300ms or 0.3s
     #[arg(long, value_name = "LIMIT")]
     below: Option<String>,
-    /// How much of the error budget is spent, if this share should be --below the limit: 99.9 or 0.999
+    /// Show the error budget spent, given the share of events that must be faster than --below: 99.9 or 0.999
     #[arg(long, value_name = "SHARE", requires = "below")]
     slo: Option<String>,
-    /// The Apdex for this target: 300 (ms), 300ms or 0.3s
+    /// Show the Apdex score for this target: 300 (ms), 300ms or 0.3s
     #[arg(long, value_name = "TARGET")]
     apdex: Option<String>,
+}
+
+/// Replaces percentiles such as `p95` with quantiles. The node validates the list.
+fn quantiles(list: &str) -> Result<String, Infallible> {
+    let quantile = |item: &str| match item.trim() {
+        "median" => "0.5".to_owned(),
+        name => parse_percentile(name).map_or_else(|| item.to_owned(), |q| q.to_string()),
+    };
+    Ok(list.split(',').map(quantile).collect::<Vec<_>>().join(","))
 }
 
 /// How much earlier the range of a comparison is.
@@ -66,15 +86,40 @@ pub enum Compare {
 impl Range {
     /// Its parameters. A comparison without a range is of the last hour, day or week with the one before.
     pub fn parameters(&self, compare: Option<Compare>) -> Parameters {
-        let is_open = self.from.is_none() && self.to.is_none();
-        let last = self.last.as_deref().or(compare.filter(|_| is_open).map(Compare::length));
+        let (from, to) = (self.from(), self.to());
+        let is_open = from.is_none() && to.is_none();
+        let last = self.last().or(compare.filter(|_| is_open).map(Compare::length));
         vec![
-            ("from", self.from.clone()),
-            ("to", self.to.clone()),
+            ("from", from),
+            ("to", to),
             ("last", last.map(str::to_owned)),
             ("tz", self.zone()),
             ("compare", compare.map(|compare| compare.name().to_owned())),
         ]
+    }
+
+    /// The parameter `last`.
+    pub fn last(&self) -> Option<&str> {
+        self.last.as_deref().or(self.since.as_deref().filter(|since| parse_duration(since).is_some()))
+    }
+
+    /// The parameter `from`.
+    pub fn from(&self) -> Option<String> {
+        let from = self.from.as_deref().or(self.since.as_deref().filter(|_| self.last().is_none()));
+        from.map(|time| self.with_date(time))
+    }
+
+    /// The parameter `to`.
+    pub fn to(&self) -> Option<String> {
+        self.to.as_deref().map(|time| self.with_date(time))
+    }
+
+    /// Adds today's date to a time of day such as `9:30`.
+    fn with_date(&self, time: &str) -> String {
+        let Ok(time_of_day) = Time::strptime("%H:%M", time) else { return time.to_owned() };
+        let now = Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
+        let today = self.clock().at(&now.to_string()).date();
+        today.to_datetime(time_of_day).strftime("%FT%R").to_string()
     }
 
     /// The parameter `tz`.
@@ -144,4 +189,25 @@ pub fn flag(parameter: &str) -> String {
 /// Parameters as flags to paste, each with a blank before it.
 pub fn as_flags(parameters: &Parameters) -> String {
     parameters.iter().filter_map(|(name, value)| Some(format!(" {} {}", flag(name), quoted(value.as_ref()?)))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_become_quantiles_and_everything_else_is_left_to_the_node() {
+        assert_eq!(quantiles("p95,0.5,p99.9,median,soon").unwrap(), "0.95,0.5,0.999,0.5,soon");
+    }
+
+    #[test]
+    fn since_is_a_duration_or_a_time() {
+        let since = |value: &str| Range { since: Some(value.to_owned()), ..Range::default() };
+        assert_eq!((since("24h").last(), since("24h").from()), (Some("24h"), None));
+        for time in ["2026-11-22", "2026-11-22T20:30", "yesterday", "-1h"] {
+            assert_eq!((since(time).last(), since(time).from().as_deref()), (None, Some(time)));
+        }
+        let today = since("9:05").from().unwrap();
+        assert!(today.ends_with("T09:05") && today.parse::<jiff::civil::DateTime>().is_ok(), "{today}");
+    }
 }

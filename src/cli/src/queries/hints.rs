@@ -23,11 +23,11 @@ pub async fn for_app(asker: &QueryClient<'_>, name: &str, clock: &Clock) -> Stri
     let hint = async {
         if let Some(App { first_hour, last_hour, .. }) = asker.app(name).await.ok()? {
             let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
-            return Some(format!("\nIts first hour with events is {first}, its last {last} {}.", clock.zone()));
+            return Some(format!("\nThe app has events in the hours from {first} to {last} {}.", clock.zone()));
         }
         let near: Vec<_> = nearest(name, &candidates(asker, name).await).into_iter().map(quoted).collect();
         Some(match near.split_last() {
-            None => format!("\nThese have events:\n  {}", asker.command("apps")),
+            None => format!("\nTo list all apps:\n  {}", asker.command("apps")),
             Some((only, [])) => format!("\nDid you mean {only}?"),
             Some((last, others)) => format!("\nDid you mean {} or {last}?", others.join(", ")),
         })
@@ -49,8 +49,10 @@ pub async fn for_range(
     };
     let Some(hour) = newest else {
         return match (is_sure, selection.prefix.is_some() || selection.contains.is_some()) {
-            (true, false) => format!("\nThere are no events yet. Send some:\n  {}", asker.command("send FILE")),
-            _ => format!("\nThese apps have events:\n  {}", asker.command("apps")),
+            (true, false) => {
+                format!("\nThe cluster has no events yet. To send a file:\n  {}", asker.command("send FILE"))
+            }
+            _ => format!("\nTo list all apps:\n  {}", asker.command("apps")),
         };
     };
     let end = clock.at(&hour).date().saturating_add(1.day());
@@ -58,7 +60,7 @@ pub async fn for_range(
     let range: Parameters = vec![("from", Some(start.to_string())), ("to", Some(end.to_string()))];
     let which = if is_sure { "The newest events are" } else { "There are events" };
     let command = asker.command(&format!("{words}{}", as_flags(&range)));
-    format!("\n{which} in the hour from {} {}:\n  {command}", clock.minute(&hour), clock.zone())
+    format!("\n{which} in the hour starting {} {}. To show them:\n  {command}", clock.minute(&hour), clock.zone())
 }
 
 /// The last hour of the selected apps, and whether all of them were looked at.

@@ -9,16 +9,16 @@ use serde::de::DeserializeOwned;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// They end too early.
-    #[error("the {0} ends too early")]
+    #[error("the {0} is truncated")]
     Truncated(&'static str),
     /// The checksum does not match.
-    #[error("the checksum of the {0} does not fit")]
+    #[error("the checksum of the {0} does not match")]
     Checksum(&'static str),
     /// This build does not know the version.
-    #[error("version {1} of the {0} is not known to this build")]
+    #[error("version {1} of the {0} is not supported by this build")]
     Version(&'static str, u8),
     /// A field has a value that is never written.
-    #[error("the {0} has an impossible {1}")]
+    #[error("the {0} has an invalid {1}")]
     Invalid(&'static str, &'static str),
     /// The layout is larger than allowed.
     #[error("the {0} is larger than {1} bytes")]

@@ -59,7 +59,7 @@ impl Audit {
         let record = AuditRecord {
             id: gate.environment().entropy.next_u128(),
             at_ms: gate.environment().clock.now_ms(),
-            who: account.map_or("anonymous".to_owned(), |account| format!("key {}", account.name)),
+            who: account.map_or("anybody".to_owned(), |account| format!("key {}", account.name)),
             from: peer.address.clone(),
             node: cluster.node_id(),
             what: bounded(&format!("{} {}", request.method(), request.uri().path())),
@@ -96,8 +96,8 @@ impl Audit {
         if stage == Stage::Begun || (stage == Stage::Unmentioned && status.is_success()) {
             let outcome = match status.as_u16() {
                 ..400 => "done".to_owned(),
-                400..500 => format!("rejected: {status}"),
-                _ => format!("unknown: {status}"),
+                400..500 => format!("refused: {status}"),
+                _ => format!("not known: {status}"),
             };
             // The change is made, so its answer must not turn into a failure.
             let _ = entry.store(AuditRecord { outcome: Some(outcome), ..record }, OUTCOME_TIMEOUT).await;

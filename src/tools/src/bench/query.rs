@@ -4,7 +4,7 @@ use super::drive::{Drive, TIMEOUT, Work};
 use super::latency::{Latencies, Summary};
 use super::load::{Load, bar, drain};
 use super::random::{Random, Zipf};
-use super::report::latency_rows;
+use super::report::{label, latency_rows};
 use super::spawn::{Cluster, Spawn};
 use super::wire::Response;
 use super::workload::{Workload, rate};
@@ -304,12 +304,13 @@ impl QueryDriver {
 impl Report {
     fn text(&self, format: Format) -> String {
         measures(format, self, |row| {
-            row("queries/s", format!("{:.0}", self.questions_per_second));
+            let queries = label(format, "queries", "questions");
+            row(&format!("{queries}/s"), format!("{:.0}", self.questions_per_second));
             row("retries", self.retries.to_string());
-            latency_rows("query", &self.latency, row);
+            latency_rows(label(format, "query", "answer"), &self.latency, row);
             for kind in &self.kinds {
-                row(&format!("{} queries", kind.kind), kind.questions.to_string());
-                row(&format!("{} response bytes", kind.kind), format!("{:.0}", kind.answer_bytes));
+                row(&format!("{} {queries}", kind.kind), kind.questions.to_string());
+                row(&format!("{} bytes", kind.kind), format!("{:.0}", kind.answer_bytes));
                 row(&format!("{} p50 ms", kind.kind), format!("{:.2}", kind.latency.p50_ms));
                 row(&format!("{} p99 ms", kind.kind), format!("{:.2}", kind.latency.p99_ms));
             }

@@ -81,17 +81,24 @@ impl Report {
         measures(format, self, |row| {
             row("events", self.events.to_string());
             row("seconds", format!("{:.3}", self.seconds));
-            row("acknowledged events/s", format!("{:.0}", self.events_per_second));
+            row(label(format, "acknowledged events/s", "acked events/s"), format!("{:.0}", self.events_per_second));
             row("body MB/s", format!("{:.1}", self.megabytes_per_second));
             row("requests", self.requests.to_string());
             row("partitions", self.partitions.to_string());
             row("retries", self.retries.to_string());
             latency_rows("ack", &self.ack_latency, row);
-            row("seconds until queryable", format!("{:.3}", self.answer_seconds));
-            row("seconds until checkpointed", format!("{:.2}", self.drain_seconds));
+            row(
+                label(format, "seconds until queryable", "all in an answer after s"),
+                format!("{:.3}", self.answer_seconds),
+            );
+            row(
+                label(format, "seconds until checkpointed", "all in checkpoints after s"),
+                format!("{:.2}", self.drain_seconds),
+            );
             for (number, node) in (1..).zip(&self.nodes) {
                 row(&format!("node {number} CPU s"), format!("{:.2}", node.cpu_seconds));
-                row(&format!("node {number} peak memory MiB"), (node.memory_bytes_max >> 20).to_string());
+                let memory = label(format, "peak memory MiB", "memory MiB, most");
+                row(&format!("node {number} {memory}"), (node.memory_bytes_max >> 20).to_string());
             }
             row("client CPU s", format!("{:.2}", self.client_cpu_seconds));
             row("CPU µs/event", format!("{:.3}", self.cpu_us_per_event));
@@ -107,7 +114,7 @@ impl Report {
             }
             if let Some(verification) = &self.verified {
                 row("rollups verified", verification.rollups.to_string());
-                row("rollups incorrect", verification.wrong.to_string());
+                row("rollups wrong", verification.wrong.to_string());
             }
         })
     }
@@ -119,6 +126,11 @@ pub fn latency_rows(of: &str, latency: &Summary, row: Row) {
     for (name, value) in [("p50", p50_ms), ("p90", p90_ms), ("p99", p99_ms), ("p99.9", p999_ms), ("max", max_ms)] {
         row(&format!("{of} {name} ms"), format!("{value:.2}"));
     }
+}
+
+/// Chooses the name of a row. Programs read the CSV names, so those never change.
+pub fn label(format: Format, table: &'static str, csv: &'static str) -> &'static str {
+    if format == Format::Csv { csv } else { table }
 }
 
 #[cfg(test)]
@@ -151,9 +163,7 @@ mod tests {
             verified: Some(Verification { rollups: 7, ..Verification::default() }),
         };
         let text = report.text(Format::Table);
-        for part in
-            ["acknowledged events/s", " 2000\n", "partitions", "node 1 CPU s", "ack p50 ms", "rollups incorrect"]
-        {
+        for part in ["acknowledged events/s", " 2000\n", "partitions", "node 1 CPU s", "ack p50 ms", "rollups wrong"] {
             assert!(text.contains(part), "{part} is missing in\n{text}");
         }
         let document: serde_json::Value = serde_json::from_str(&report.text(Format::Json)).unwrap();

@@ -16,16 +16,16 @@ pub fn text(plans: &[Plan], directory: &Directory) -> String {
 fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
     let (first, last) = (&plans[0], &plans[plans.len() - 1]);
     let addresses: String = plans.iter().map(|plan| format!("  {:<10}  {}\n", plan.name, plan.url())).collect();
-    let nodes = if plans.len() == 1 { "one node is".to_owned() } else { format!("{} nodes are", plans.len()) };
+    let nodes = if plans.len() == 1 { "One node is".to_owned() } else { format!("{} nodes are", plans.len()) };
     format!(
-        "\n{nodes} up and ready for events; {data}\n\n{addresses}  dashboard   {url}/\n\n\
+        "\n{nodes} up and ready for events.\n{data}\n\n{addresses}  dashboard   {url}/\n\n\
          Send an event:\n  \
          curl -sS {url}/v1/events -H 'Content-Type: application/x-ndjson' -d '{{\"app_id\":\"checkout\",\"timestamp\":\"{now}\",\"response_time_ms\":12.75}}'\n\
-         Send a file of them:\n  {program} send events.ndjson --server {url}\n\
-         See which apps are slowest, and which got slower this week:\n  {program} top --server {url}\n  \
+         Send your own log file or load test results:\n  {program} send FILE --server {url}\n\
+         Find the slowest apps, and the apps that got slower this week:\n  {program} top --server {url}\n  \
          {program} top --compare week --by p95_change --server {url}\n\
-         Ask for an app's hours:\n  {program} query checkout --server {last_url}\n\
-         Look at the cluster:\n  {program} status --server {url}\n\n\
+         Show one app by hour:\n  {program} query checkout --server {last_url}\n\
+         Show the cluster status:\n  {program} status --server {url}\n\n\
          Ctrl-C stops all nodes.\n",
         url = first.url(),
         last_url = last.url(),
@@ -38,16 +38,32 @@ pub fn death(plan: &Plan, status: ExitStatus, left: usize, all: usize) -> String
         let arguments: Vec<_> = plan.arguments().iter().map(|argument| quoted(argument)).collect();
         format!("{} {}", program(), arguments.join(" "))
     };
+    if left == 0 {
+        // The command is about to exit, and may delete the node's data.
+        return format!("{} exited ({status})", plan.name);
+    }
     if Exit::Removed.is_of(status) {
         let command = plan.join_port.map_or(String::new(), |_| format!(":\n  {}", command()));
         return removal(plan) + &command;
     }
     let consequence = if left * 2 > all {
-        format!("the cluster goes on with {left} of {all}")
+        format!("the cluster continues with {left} of {all} nodes")
     } else {
-        format!("{left} of {all} are left: no majority, writes wait until one is back")
+        format!("{left} of {all} nodes are running, which is no majority, so writes are paused")
     };
-    format!("{} ended ({status}); {consequence}. Bring it back:\n  {}", plan.name, command())
+    format!("{} exited ({status}); {consequence}. To restart the node:\n  {}", plan.name, command())
+}
+
+/// The error that ends the command when its last node has exited.
+pub fn all_stopped(directory: &Directory) -> String {
+    if directory.is_temporary() {
+        "all nodes have exited, and their temporary data was deleted. To keep data next time, use --data-dir DIR".into()
+    } else {
+        format!(
+            "all nodes have exited. To continue with the data in {}, run this command again",
+            directory.path().display()
+        )
+    }
 }
 
 /// What to do about a removed node. (An empty directory for the first node would create another cluster.)
@@ -55,11 +71,9 @@ pub fn removal(plan: &Plan) -> String {
     let (name, directory) = (&plan.name, plan.data_dir.display());
     let advice = match plan.join_port {
         Some(_) => format!("delete {directory} to start a new node in its place"),
-        None => {
-            "without it, run the other nodes with `hourmark start`, or a new cluster with another --data-dir".into()
-        }
+        None => "run the other nodes with `hourmark start`, or create a new cluster with another --data-dir".into(),
     };
-    format!("{name} was removed from the cluster: {advice}")
+    format!("{name} was removed from the cluster; {advice}")
 }
 
 #[cfg(test)]
@@ -99,12 +113,17 @@ mod tests {
     fn a_death_tells_the_consequence_and_the_way_back() {
         let killed = ExitStatus::from_raw(9);
         let text = death(&plan(2), killed, 2, 3);
-        assert!(text.contains("node-2 ended (signal: 9 (SIGKILL)); the cluster goes on with 2 of 3"), "{text}");
+        assert!(text.contains("node-2 exited (signal: 9 (SIGKILL)); the cluster continues with 2 of 3"), "{text}");
         assert!(text.ends_with(
             " start --data-dir '/tmp/a b/node-2' --http-addr 127.0.0.1:3610 --cluster-addr 127.0.0.1:3611 --node-name node-2 \
              --join 127.0.0.1:3601 --max-future off"
         ));
         assert!(death(&plan(2), killed, 1, 3).contains("no majority"));
+        assert_eq!(
+            death(&plan(2), killed, 0, 3),
+            "node-2 exited (signal: 9 (SIGKILL))",
+            "its data may be deleted next"
+        );
     }
 
     #[test]
@@ -112,7 +131,7 @@ mod tests {
         let removed = ExitStatus::from_raw(5 << 8);
         let text = death(&plan(2), removed, 2, 3);
         assert!(text.contains("delete /tmp/a b/node-2 to start a new node in its place:\n"), "{text}");
-        assert!(text.contains("--join 127.0.0.1:3601") && !text.contains("Bring it back"), "{text}");
+        assert!(text.contains("--join 127.0.0.1:3601") && !text.contains("To restart the node"), "{text}");
         let text = death(&plan(1), removed, 2, 3);
         assert!(
             !text.contains("delete") && !text.contains("--data-dir '"),

@@ -2,7 +2,7 @@
 
 use super::directory::Directory;
 use crate::failure::{Exit, Failure, Outcome};
-use crate::process::tell;
+use crate::process::tell_verbatim;
 use cluster::environment::Tasks;
 use hourmark_config::Config;
 use hourmark_config::telemetry::FILTER_QUIET;
@@ -74,7 +74,8 @@ impl Plan {
     pub fn check_ports(&self) -> Outcome {
         for port in [self.http_port, self.http_port + 1] {
             std::net::TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
-                let message = format!("port {port} for {}: {error}; choose other ports with --base-port", self.name);
+                let message =
+                    format!("cannot use port {port} for {}: {error}; choose other ports with --base-port", self.name);
                 Failure::new(Exit::Failed, message)
             })?;
         }
@@ -215,7 +216,7 @@ async fn relay(name: String, stderr: ChildStderr, ready: watch::Sender<bool>) {
         if line.starts_with("ready ") {
             ready.send_replace(true);
         }
-        tell(format_args!("{name} | {line}"));
+        tell_verbatim(format_args!("{name} | {line}"));
     }
 }
 

@@ -25,7 +25,7 @@ impl Directory {
         match (nodes + 1..=9).rev().find(|number| directory.of_node(*number).exists()) {
             Some(held) => Err(Failure::new(
                 Exit::Usage,
-                format!("{} holds {held} nodes: start it with --nodes {held}", directory.path.display()),
+                format!("{} contains the data of {held} nodes; pass --nodes {held}", directory.path.display()),
             )),
             None => Ok(directory),
         }
@@ -55,9 +55,9 @@ impl Directory {
     pub fn sentence(&self) -> String {
         let path = self.path.display();
         if self.is_temporary {
-            format!("data in {path}, removed at the end (keep it with --data-dir DIR)")
+            format!("Data is in {path} and is deleted on exit. To keep data, use --data-dir DIR.")
         } else {
-            format!("data in {path}, kept")
+            format!("Data is in {path} and is kept on exit.")
         }
     }
 
@@ -66,7 +66,7 @@ impl Directory {
         if self.is_temporary
             && let Err(error) = std::fs::remove_dir_all(&self.path)
         {
-            tell(format_args!("removing {}: {error}", self.path.display()));
+            tell(format_args!("cannot delete {}: {error}", self.path.display()));
         }
     }
 }

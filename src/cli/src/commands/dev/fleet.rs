@@ -88,7 +88,7 @@ impl Fleet {
     pub async fn start(&mut self, plans: &[Plan], is_fresh: bool) -> Result<bool, Failure> {
         let nodes = plans.len();
         let is_whole = self.start_nodes(plans, is_fresh).await?
-            && self.wait_until("whole", Duration::MAX, |view| cluster_view::missing(view, nodes)).await?;
+            && self.wait_until("ready", Duration::MAX, |view| cluster_view::missing(view, nodes)).await?;
         if !is_whole {
             return Ok(false);
         }
@@ -103,7 +103,7 @@ impl Fleet {
 
     /// Waits up to [`EVEN_MAX`] until leaders are spread over the nodes; returns false if a signal came first.
     pub async fn become_even(&mut self) -> Result<bool, Failure> {
-        self.wait_until("even", EVEN_MAX, cluster_view::uneven).await
+        self.wait_until("balanced", EVEN_MAX, cluster_view::uneven).await
     }
 
     /// Starts the nodes; returns false if a signal came first. In a new directory the others can join only when the first
@@ -173,7 +173,7 @@ impl Fleet {
         let message = if Exit::Removed.is_of(status) {
             banner::removal(&child.plan)
         } else {
-            format!("{name} ended before the cluster was whole ({status}); see its lines above")
+            format!("{name} exited before the cluster was ready ({status}); see its log messages above")
         };
         Err(Failure::new(exit, message))
     }
@@ -189,14 +189,14 @@ impl Fleet {
         if self.children.is_empty() {
             return;
         }
-        tell(format_args!("stopping {} nodes; a second Ctrl-C stops them at once", self.children.len()));
+        tell("stopping the nodes; press Ctrl-C again to kill them");
         for child in &mut self.children {
             child.request_stop();
         }
         let all_ended = join_all(self.children.iter().map(Child::wait));
         tokio::select! {
             _ = all_ended => return,
-            () = tokio::time::sleep(STOP_TIMEOUT) => tell(format_args!("nodes still run after {} s: killing them", STOP_TIMEOUT.as_secs())),
+            () = tokio::time::sleep(STOP_TIMEOUT) => tell(format_args!("killing the nodes that are still running after {} s", STOP_TIMEOUT.as_secs())),
             () = self.signals.next() => {}
         }
         self.kill().await;

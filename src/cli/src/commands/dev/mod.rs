@@ -22,34 +22,37 @@ use std::time::Duration;
 /// How often to look whether nodes still run that the user started again by hand.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Run a whole cluster on this machine, to try things out
+/// Run a local cluster to try Hourmark
 ///
-/// Starts separate node processes, waits until they have found each other, and prints where they are and what to type
-/// next. Ctrl-C stops all of them.
+/// Starts each node as a separate process, waits until the cluster is ready, and prints the addresses and some commands to try.
+/// Ctrl-C stops all nodes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark dev                        three nodes, data thrown away at the end
-  hourmark dev --data-dir cluster     data kept: the next start continues with it
+  # Three nodes with temporary data
+  hourmark dev
+  # Keep the data for the next run
+  hourmark dev --data-dir cluster
   hourmark dev --nodes 1
-  hourmark dev -- --max-future off    settings of `hourmark start` for every node
+  # Pass flags of `hourmark start` to every node
+  hourmark dev -- --max-future off
 
-Node i serves HTTP on port 3600 + 10·(i-1), other nodes on the port after it. To see what a failure
-does, kill a node's process: the cluster goes on, and the command to bring it back is printed.")]
+The nodes serve HTTP on ports 3600, 3610, 3620 and so on. Each node uses the next port for cluster traffic. To see how the cluster \
+handles a failure, kill a node's process: the others keep running, and this command prints how to restart the node.")]
 pub struct Arguments {
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, value_name = "NUMBER", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Keep the data here [default: a temporary directory, removed at the end]
+    /// Keep the data in this directory [default: a temporary directory, deleted on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// HTTP port of the first node
     #[arg(long, value_name = "PORT", default_value_t = 3600, value_parser = clap::value_parser!(u16).range(1024..=65000))]
     base_port: u16,
-    /// Show all the nodes' log lines, not only warnings
+    /// Show all log messages, not only warnings
     #[arg(short, long)]
     verbose: bool,
-    /// Further flags of `hourmark start`, for every node
+    /// Flags of `hourmark start` to pass to every node
     #[arg(last = true, value_name = "FLAGS")]
     node_flags: Vec<String>,
 }
@@ -63,7 +66,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         directory.close();
     } else {
         tell(format_args!(
-            "{left} nodes that were brought back run on, with the data in {}",
+            "nodes that you restarted are still running ({left}), so the data in {} was kept",
             directory.path().display()
         ));
     }
@@ -109,12 +112,12 @@ async fn live(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outco
             tell(banner::death(&child.plan, child.ended(), left, plans.len()));
             if left > 0 && fleet.running() == 0 {
                 tell(format_args!(
-                    "{left} nodes that were brought back run on their own; Ctrl-C ends this command, not them"
+                    "only nodes that you restarted are running ({left}); Ctrl-C stops this command, but not those nodes"
                 ));
             }
         }
         if left == 0 {
-            return Err(Failure::new(Exit::Failed, "no node is left"));
+            return Err(Failure::new(Exit::Failed, banner::all_stopped(directory)));
         }
     }
 }

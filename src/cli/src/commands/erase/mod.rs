@@ -124,9 +124,12 @@ impl Arguments {
             return Ok((hours.requests().into_iter().map(Request::Ranges).collect(), Some(hours.events)));
         }
         if !self.fields.flags().is_empty() {
+            let hint = "For --from and --to, give local times with their offset: 2026-11-22T21:00:00+01:00";
+            let hint = self.fields.mapping().timezone.map(|_| format!("\n{hint}")).unwrap_or_default();
+            let flags = self.fields.flags();
             return Err(Failure::new(
                 Exit::Usage,
-                format!("{} can only be used with --file", self.fields.flags().trim_start()),
+                format!("{} can only be used with --file{hint}", flags.trim_start()),
             ));
         }
         if let Some(app_id) = self.app.clone() {

@@ -6,7 +6,7 @@ use super::Arguments;
 use crate::failure::{Exit, Failure};
 use crate::output::times::{Cut, Step};
 use crate::queries::client::{QueryClient, unreadable};
-use crate::queries::flags::{Parameters, Range};
+use crate::queries::flags::Parameters;
 use crate::queries::row::Row;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::Hour;
@@ -30,27 +30,29 @@ pub struct Found {
 
 /// At least one rollup.
 pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
-    let (question, Range { from, to, last, tz }) = (RangeQuery { asker, arguments }, &arguments.range);
+    let question = RangeQuery { asker, arguments };
+    let range = &arguments.range;
+    let (from, to, last) = (range.from(), range.to(), range.last());
     // An empty time, as of a variable that is not set, counts as not given.
-    let is_fixed = from.iter().chain(to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
+    let is_fixed = from.iter().chain(&to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
         Step::Total => question.total().await?,
         _ if arguments.measures.has_shares() => question.series(step).await?,
         Step::Hour => question.hours(arguments.measures.quantiles.clone()).await?,
-        Step::Day if is_fixed && last.is_none() && tz.is_none() => question.days().await?,
+        Step::Day if is_fixed && last.is_none() && range.tz.is_none() => question.days().await?,
         _ => question.series(step).await?,
     };
     if !found.rollups.is_empty() {
         return Ok(found);
     }
-    let given = [("from", from), ("to", to), ("in the last", last)].into_iter();
-    let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time.as_ref()?))).collect();
+    let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
+    let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
     let Some(cut) = found.cut else {
-        return Err(Failure::new(Exit::NotFound, format!("{} has no events{range}", arguments.app)));
+        return Err(Failure::new(Exit::NotFound, format!("no events for app {:?}{range}", arguments.app)));
     };
     let note = note(asker, arguments, step, &cut).await;
     let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
-    Err(Failure::new(Exit::NotFound, format!("{} has no {what}{range}\n{note}", arguments.app)))
+    Err(Failure::new(Exit::NotFound, format!("no {what} for app {:?}{range}\n{note}", arguments.app)))
 }
 
 /// What to say of a cut, and how to do without it if there are quarters.
@@ -58,11 +60,11 @@ pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cu
     let note = arguments.range.clock().cut(cut);
     match step {
         Step::Quarter if cut.is_in_hours() => format!(
-            "note: some of these hours have no quarters, so this is in hours {}",
+            "note: some of these hours have no 15-minute windows, so the result is in whole hours, {}",
             arguments.range.clock().range(&cut.answered)
         ),
-        Step::Hour if arguments.range.last.is_none() && (RangeQuery { asker, arguments }).has_whole_total().await => {
-            note + "\nThere are quarters of an hour for this very range: --step 15m, or --step total"
+        Step::Hour if arguments.range.last().is_none() && (RangeQuery { asker, arguments }).has_whole_total().await => {
+            note + "\nFor exactly this range, use --step 15m or --step total."
         }
         _ => note,
     }
@@ -96,9 +98,10 @@ impl RangeQuery<'_> {
         }
         days.dedup();
         // The first and last day may be incomplete. They are of the hours that were listed, also where there are quarters.
+        let requested = (self.arguments.range.from(), self.arguments.range.to());
         let (from, to) = match &hours.cut {
             Some(Cut { answered, .. }) => (Some(answered.from.as_str()), Some(answered.to.as_str())),
-            None => (self.arguments.range.from.as_deref(), self.arguments.range.to.as_deref()),
+            None => (requested.0.as_deref(), requested.1.as_deref()),
         };
         let is_before = |a: &str, b: &str| Hour::parse_border(a).zip(Hour::parse_border(b)).is_some_and(|(a, b)| a < b);
         let summaries = days.into_iter().map(|day| async move {
@@ -127,14 +130,14 @@ impl RangeQuery<'_> {
         let Arguments { app, range, measures, .. } = self.arguments;
         let (mut given, clock) = (range.parameters(None), range.clock());
         // A series does not tell an unknown app from one without events in the range. This does.
-        let to = range.to.clone().filter(|_| range.from.is_none());
+        let to = range.to().filter(|_| range.from().is_none());
         let first = vec![("to", to), ("tz", range.zone())];
         let first: Found = self.get("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
         let Some(hour) = first.rollups.first() else { return Ok(first) };
         // Without a range a series is of one day, and this command of all: from the app's first step to its last.
-        if range.from.is_none() && range.last.is_none() {
+        if range.from().is_none() && range.last().is_none() {
             given.push(("from", Some(clock.around(&Row::read(hour)?.from, step).0)));
-            if range.to.is_none() {
+            if range.to().is_none() {
                 given.push(("to", self.asker.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }
         }

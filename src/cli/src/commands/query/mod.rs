@@ -16,33 +16,39 @@ use crate::queries::flags::{Compare, Measures, Range};
 use crate::queries::hints;
 use show::View;
 
-/// Show the rollups of an app
+/// Show an app's response times over time
 ///
-/// Count, sum, average, minimum and maximum are exact; quantiles are within the cluster's relative accuracy (1 % by default).
-/// An answer contains every event that was acked before the question, whichever node is asked, the running hour included.
+/// Count, sum, average, minimum and maximum are exact. Quantiles are within the cluster's relative accuracy (1% by default).
+/// The result includes every event that was acknowledged before the query, even in the current hour.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark query checkout                                      every hour with events
-  hourmark query checkout --last 24h                           with a curve on a terminal
+  # Every hour that has events
+  hourmark query checkout
+  # The last 24 hours, with a chart in a terminal
+  hourmark query checkout --last 24h
   hourmark query checkout --from yesterday --to today --tz Europe/Paris
-  hourmark query checkout --from 2026-11-01 --step day         day by day, merged on the server
-  hourmark query checkout --compare week                       the last 7 days and the 7 before
+  # One row per day
+  hourmark query checkout --from 2026-11-01 --step day
+  # The last 7 days compared with the 7 days before
+  hourmark query checkout --compare week
+  # Error budget: 99.9% of requests should take less than 300 ms
   hourmark query checkout --last 30d --step total --below 300 --slo 99.9
-  hourmark query checkout --step total --quantiles 0.5,0.999 -o json
+  hourmark query checkout --step total --quantiles p50,p99.9 -o json
 
-An hour is open (still runs), sealed, or amended (late events came after it was sealed). Tables are
-rounded and leave out columns that do not fit; JSON and CSV have all, with times in UTC.
-Exit code 3: no such app, or no events in the range.")]
+An hour is `open` until the allowed lateness has passed (one hour by default), then `sealed`, and `amended` if late events arrive \
+afterwards. Results always include late events. Tables round values and omit columns that do not fit. JSON and CSV are complete, with times in UTC.
+
+The exit code is 3 if the app is unknown or has no events in the range.")]
 pub struct Arguments {
-    /// The app; `hourmark apps` lists them
+    /// App name, as listed by `hourmark apps`
     #[arg(value_name = "APP")]
     app: String,
-    /// What each rollup is of; weeks begin on Monday, 15m needs `hourmark settings --window 15m` [default: hour]
+    /// Time span of each row. Weeks start on Monday. 15m requires `hourmark settings --window 15m` [default: hour]
     #[arg(long, value_enum)]
     step: Option<Step>,
-    /// Compare the total with that of an hour, a day or a week before; without a range, of the last one
-    #[arg(long, value_enum, value_name = "WITH")]
+    /// Compare the total with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
+    #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
     #[command(flatten)]
     output: Output,
@@ -58,11 +64,11 @@ pub struct Arguments {
 pub async fn run(arguments: &Arguments) -> Outcome {
     let Arguments { app, range, .. } = arguments;
     if app.is_empty() {
-        return Err(Failure::new(Exit::Usage, "no app has an empty id; `hourmark apps` lists those that have events"));
+        return Err(Failure::new(Exit::Usage, "the app name is empty; run `hourmark apps` to list the apps"));
     }
     let step = match (arguments.step, arguments.compare) {
         (None | Some(Step::Total), Some(_)) => Step::Total,
-        (Some(_), Some(_)) => return Err(Failure::new(Exit::Usage, "--compare is of totals: leave out --step")),
+        (Some(_), Some(_)) => return Err(Failure::new(Exit::Usage, "--compare only compares totals; remove --step")),
         (step, None) => step.unwrap_or(Step::Hour),
     };
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());

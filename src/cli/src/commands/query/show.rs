@@ -41,7 +41,7 @@ impl View<'_> {
         Ok(match (format, self.step) {
             (Format::Json, Step::Total) => json(&found.rollups[0]),
             (Format::Json, step) => {
-                let rollups = BTreeMap::from([(format!("{}s", step.noun()), &found.rollups[..])]);
+                let rollups = BTreeMap::from([(step.json_field(), &found.rollups[..])]);
                 json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref() })
             }
             (Format::Csv, _) => Table::of(rows()?.iter().map(csv_columns)).to_csv(),
@@ -93,14 +93,14 @@ impl View<'_> {
         }
         let bounds: Vec<_> = figures.iter().map(|figure| bounds(*figure, row).unwrap_or_default()).collect();
         if bounds.iter().any(|bounds| !bounds.is_empty()) {
-            columns.push(Column::left("true value", 1, bounds.into_iter()));
+            columns.push(Column::left("error bounds", 1, bounds.into_iter()));
         }
         if screen.has_charts {
             columns.push(Column::charts("", 2, chart::bars(&times, BAR_WIDTH)));
         }
         title
             + &table::text(
-                &Column::left("figure", NEEDED, figures.iter().map(|figure| figure.title(row))),
+                &Column::left("statistic", NEEDED, figures.iter().map(|figure| figure.title(row))),
                 &columns,
                 screen,
             )

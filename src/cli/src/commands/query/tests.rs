@@ -46,7 +46,7 @@ fn a_total_has_a_line_for_each_figure_and_the_bounds_of_shares() {
         text.starts_with("checkout from 2026-11-22 01:00 to 2026-11-23 01:00 Europe/Paris, times in ms\n"),
         "{text}"
     );
-    assert!(text.ends_with("\nmax       812.0\n<300ms   97.24%  97.00% to 97.50%\n"), "{text}");
+    assert!(text.ends_with("\nmax         812.0\n<300ms     97.24%  97.00% to 97.50%\n"), "{text}");
 }
 
 #[test]
@@ -73,6 +73,7 @@ fn json_is_what_the_server_sent() {
     assert_eq!(document["app_id"], "checkout");
     assert_eq!(document["hours"][1]["hour"], "2026-11-22T21:00:00Z");
     assert!(render(&[DAY], Step::Day, Format::Json, true).contains("\"days\""));
+    assert!(render(&[DAY], Step::Quarter, Format::Json, true).contains("\"quarters\""));
     let total: serde_json::Value = serde_json::from_str(&render(&[DAY], Step::Total, Format::Json, true)).unwrap();
     assert_eq!(total["count"], 1234);
 }

@@ -40,32 +40,36 @@ impl Run<'_> {
         let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
-            advice.push("These events were sent before, and are not counted twice.".to_owned());
-            advice.extend((!is_partial).then(|| format!("If all of them were erased since:\n  {send} --again")));
+            advice.push("These events were sent before, and were not counted again.".to_owned());
+            advice.extend(
+                (!is_partial).then(|| {
+                    format!("If you have erased all of them since, import them again with:\n  {send} --again")
+                }),
+            );
         }
         if counted > 0 && !self.is_selected {
             // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
             let is_needed = self.is_any_rejected_for_time && !self.is_resumed;
             let events = if is_needed { format!(" --events {counted}") } else { String::new() };
             let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.flags);
-            advice.push(format!("To take this import back:\n  {erase}"));
+            advice.push(format!("To undo this import:\n  {erase}"));
         }
         // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
         let again = if self.is_selected && self.is_any_rejected_for_time { " --again" } else { "" };
-        let warning = "Sending all of it after a change would count the other lines twice.";
+        let warning = "Do not send the whole input again after editing it, or the other lines will count twice.";
         advice.extend(match (&self.rejected_line_numbers, &self.same_requests) {
             _ if rejected == 0 => None,
             _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
-                "{warning} Mend the rejected lines in their own file, then:\n  hourmark send {}{flags}",
+                "{warning} Fix the rejected lines in their own file, then run:\n  hourmark send {}{flags}",
                 quoted(&path.to_string_lossy()),
             )),
-            _ if counted == 0 && !is_partial => self.file.map(|_| format!("Once the cause is mended:\n  {send} --again")),
+            _ if counted == 0 && !is_partial => self.file.map(|_| format!("After fixing the cause, run:\n  {send} --again")),
             (Some(lines), _) => Some(format!(
-                "{warning} Mend the rejected lines in place, or their cause, then:\n  {send} --lines {lines}{again}"
+                "{warning} Fix the rejected lines in place, or fix the cause, then run:\n  {send} --lines {lines}{again}"
             )),
-            (None, None) => Some(format!("{warning} Next time --rejected-lines FILE keeps the rejected lines for mending.")),
+            (None, None) => Some(format!("{warning} Next time, use --rejected-lines FILE to save the rejected lines.")),
             (None, Some(same_requests)) => Some(format!(
-                "{warning} Before you change anything, have the rejected lines listed; this counts nothing twice:\n  {send} {same_requests} \
+                "{warning} Before you edit anything, list the rejected lines with this command, which counts nothing twice:\n  {send} {same_requests} \
                  --rejects {}",
                 quoted(&self.unused_name()),
             )),

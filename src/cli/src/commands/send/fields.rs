@@ -5,35 +5,35 @@ use hourmark_model::domain::AppId;
 use hourmark_model::zone::Zone;
 use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Unit};
 
-/// What is not given is found in the input, or asked for.
+/// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
 #[derive(Debug, Clone, Default, clap::Args)]
-#[command(next_help_heading = "Fields of a file")]
+#[command(next_help_heading = "Input fields")]
 pub struct Fields {
-    /// The field or column that has the app; a.b is b within a, 3 the third column
+    /// Field or column with the app name. Use a.b for a nested field, or 3 for the third column
     #[arg(long = "app", value_name = "FIELD")]
     app_field: Option<String>,
-    /// The app of all events, for an input without one
+    /// Use this app name for all events
     #[arg(long, value_name = "NAME", conflicts_with = "app_field", value_parser = app)]
     fixed_app: Option<String>,
-    /// The field that has the time; DATE+TIME for two
+    /// Field with the timestamp. Use DATE+TIME to combine two fields
     #[arg(long, value_name = "FIELD")]
     time: Option<String>,
-    /// The field that has the response time
+    /// Field with the response time
     #[arg(long, value_name = "FIELD")]
     value: Option<String>,
-    /// The unit of response times: s, ms, us or ns
+    /// Unit of the response time: s, ms, us or ns
     #[arg(long, value_name = "UNIT")]
     unit: Option<Unit>,
-    /// The zone of times that name none: UTC, +01:00, Europe/Berlin
-    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    /// Time zone of timestamps that have none: UTC, +01:00, Europe/Berlin
+    #[arg(long, visible_alias = "tz", value_name = "ZONE", allow_hyphen_values = true)]
     timezone: Option<Zone>,
-    /// How to read 01/02/2026, if no other date shows it: dmy or mdy
+    /// Order of day and month in dates such as 01/02/2026, if it cannot be detected: dmy or mdy
     #[arg(long, value_name = "ORDER")]
     date_order: Option<DateOrder>,
-    /// The decimal mark in 1,234 and 1.234, if no other number shows it: point or comma
+    /// Decimal separator in numbers such as 1,234, if it cannot be detected: point or comma
     #[arg(long, value_name = "MARK")]
     decimal: Option<DecimalMark>,
-    /// Read on although none of the first lines is an event; what is not recognised is read as NDJSON
+    /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
     #[arg(long)]
     pub keep_going: bool,
 }

@@ -16,20 +16,25 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
 use hourmark_readers::Layout;
 use std::io::{self, Read};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a refused sequence means if the producer comes from the file's content.
-const SENT_BEFORE: &str = "\nThis file was sent before, at least in part, and is not counted twice. To complete a run that failed, \
-    repeat its --format, --body-bytes and the flags for its fields. --again counts all of it once more: first take back what has \
-    counted, with `hourmark erase --file`";
+/// What a rejected sequence number means if the producer is derived from the file's content.
+const SENT_BEFORE: &str = "was sent before, at least in part, with other options. Nothing was counted twice.\n\
+    To finish a failed run, use the same --format, --body-bytes and field flags as before. To import the file differently, \
+    undo the earlier import with `hourmark erase --file`, then add --again.";
+
+/// How long an interrupted run waits for responses if its input can be read again. They only make the totals more complete.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Why an input was not sent completely.
 pub enum Abort {
-    /// The run can be continued with the flags of [`Flow::how_to_continue`].
+    /// The run can be resumed with the flags of [`Flow::how_to_continue`].
     Resumable(Failure),
-    /// The file was sent before in other bodies. Resuming would fail the same way, and the message says what to do instead.
-    SentBefore(Failure),
+    /// Resume flags would not help, and the message says what to do instead.
+    Final(Failure),
 }
 
 impl From<Failure> for Abort {
@@ -50,6 +55,10 @@ struct Done {
     /// Position in the input at the end of this body, in bytes.
     position: u64,
     result: Result<Receipt, Error>,
+}
+
+fn interrupted() -> Abort {
+    Failure::new(Exit::Failed, "interrupted").into()
 }
 
 /// Sends a whole input.
@@ -78,6 +87,8 @@ impl Flow<'_> {
         let mut next_piece = 0;
         let mut idle = Some(Chunker::new(lines, self.arguments.body_bytes).cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
+        let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);
+        let mut grace = pin!(self.grace());
         loop {
             let has_room = in_flight.len() < self.connections(ledger) && ledger.may_begin(next_piece);
             if has_room
@@ -113,12 +124,20 @@ impl Flow<'_> {
                         failure.get_or_insert(failed);
                     }
                 }
-                () = signals.next() => match self.stop.as_ref().filter(|stop| !stop.is_set()) {
-                    _ if failure.is_some() => break,
-                    Some(stop) => stop.set(),
-                    None if self.stop.is_some() => return Err(Failure::new(Exit::Failed, "interrupted").into()),
-                    None => failure = Some(Failure::new(Exit::Failed, "interrupted").into()),
+                () = signals.next() => {
+                    if is_interrupted || failure.is_some() {
+                        return Err(failure.unwrap_or_else(interrupted));
+                    }
+                    is_interrupted = true;
+                    match &self.stop {
+                        Some(stop) => stop.set(),
+                        None => failure = Some(interrupted()),
+                    }
+                    if !in_flight.is_empty() {
+                        report.say("stopping after the requests in flight; press Ctrl-C again to stop immediately");
+                    }
                 }
+                () = &mut grace, if is_interrupted => return Err(failure.unwrap_or_else(interrupted)),
             }
             if failure.is_some() {
                 reading = None;
@@ -127,10 +146,23 @@ impl Flow<'_> {
         if let Some(failure) = failure {
             return Err(failure);
         }
-        if self.stop.as_ref().is_some_and(|stop| stop.is_set()) {
-            return Err(Failure::new(Exit::Failed, "interrupted; all whole lines that were read are sent").into());
+        if is_interrupted {
+            return Err(
+                Failure::new(Exit::Failed, "interrupted; all complete lines that had been read were sent").into()
+            );
         }
         Ok(())
+    }
+
+    /// Completes when an interrupted run should stop waiting for responses. The time starts when this is first polled.
+    async fn grace(&self) {
+        let failing = self.sender.client.retrying();
+        if self.stop.is_some() {
+            // Lines from a pipe cannot be read again, so they are given up only if the cluster does not accept them.
+            failing.await;
+        } else {
+            let _ = tokio::time::timeout(INTERRUPT_GRACE, failing).await;
+        }
     }
 
     /// The first events of a file go alone. If the file was sent before in other bodies, they are refused before any other can count.
@@ -203,21 +235,26 @@ impl Flow<'_> {
             Err(error) => error,
         };
         let is_sequence_rejected = matches!(&error, Error::Refused(response) if response.code.starts_with("sequence_"));
-        let is_sent_before = is_sequence_rejected && self.is_of_content;
-        let hint = if is_sent_before {
-            SENT_BEFORE
-        } else if is_sequence_rejected {
-            "\nThe producer is known with other bodies; send other input, or in other bodies, as another --producer"
-        } else {
-            ""
+        if is_sequence_rejected && self.is_of_content {
+            return Err(Abort::Final(Failure::new(Exit::Failed, format!("{} {SENT_BEFORE}", self.name))));
+        }
+        // A file that has not reached any node can simply be sent again.
+        let is_unsent = ledger.totals.requests == 0 && matches!(error, Error::Unavailable { was_reached: false, .. });
+        if is_unsent && self.is_of_content {
+            return Err(Abort::Final(error.into()));
+        }
+        let Failure { exit, message } = match error {
+            Error::Unavailable { .. } | Error::Unreachable { .. } => error.into(),
+            _ if is_sequence_rejected => {
+                let hint = "This producer ID was already used for other requests. Pass a new --producer.";
+                Failure::new(Exit::Failed, format!("{error}\n{hint}"))
+            }
+            // Not [`Exit::Usage`]: no flag is wrong if a node rejects events.
+            _ => Failure::new(Exit::Failed, error.to_string()),
         };
-        // Not [`Exit::Usage`]: no flag is wrong if a node refuses events.
-        let is_unavailable = matches!(error, Error::Unavailable { .. } | Error::Unreachable { .. });
-        let exit = if is_unavailable { Exit::Unavailable } else { Exit::Failed };
         let first = body.first_line;
         let last = first + body.lines.saturating_sub(1);
-        let failure = Failure::new(exit, format!("lines {first} to {last} of {}: {error}{hint}", self.name));
-        Err(if is_sent_before { Abort::SentBefore(failure) } else { Abort::Resumable(failure) })
+        Err(Failure::new(exit, format!("lines {first} to {last} of {}: {message}", self.name)).into())
     }
 
     /// Says how to continue after a failure without counting anything twice.
@@ -229,7 +266,10 @@ impl Flow<'_> {
         let cuts = cuts.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
         let cuts = if cuts.is_empty() { cuts } else { format!(" --cuts {cuts}") };
         let flags = self.same_requests(&format!(" --resume-at {first_open}{cuts}"));
-        format!("To go on without counting anything twice, send the same input again with\n  {flags}{}", fields.flags())
+        format!(
+            "To resume without counting any event twice, send the same input again with these flags:\n  {flags}{}",
+            fields.flags()
+        )
     }
 
     /// The flags with which the same input makes the same requests. `resume`: those that say from which one on.

@@ -63,11 +63,11 @@ pub fn plan_or_failure(
         Err(unread) if fields.keep_going => Ok(unread.plan.map(|plan| *plan).unwrap_or_default()),
         Err(DetectError { message, plan }) => {
             let hint = match plan {
-                Some(_) => "\nIf later lines are better, --keep-going reads on.",
-                None if has_more => "; if NDJSON follows these first lines, --keep-going reads on to it",
+                Some(_) => "\nIf later lines are valid, add --keep-going.",
+                None if has_more => "; if NDJSON follows these first lines, add --keep-going",
                 None => "",
             };
-            Err(Failure::new(Exit::Failed, format!("{name} is not read: {message}{hint}")))
+            Err(Failure::new(Exit::Failed, format!("cannot read {name}: {message}{hint}")))
         }
     }
 }
@@ -77,11 +77,11 @@ pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize)
     match recognised {
         Ok(plan) => plan.vague.as_ref().map(|field| {
             format!(
-                "waiting for more lines of {name} to show the response time; if it is {field}, give --value {}",
+                "waiting for more lines of {name} to identify the response time field; if it is {field}, pass --value {}",
                 quoted(field)
             )
         }),
-        Err(unread) => (lines > 1).then(|| format!("waiting for an event in {name}; so far {unread}")),
+        Err(unread) => (lines > 1).then(|| format!("waiting for a valid event in {name}; so far: {unread}")),
     }
 }
 
@@ -91,7 +91,7 @@ impl Input {
         let name = name_of(path);
         let source = Source::open_until(path, stop);
         let Source { mut reader, position, length, is_compressed } =
-            source.map_err(|error| Failure::new(Exit::Usage, format!("opening {name}: {error}")))?;
+            source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
         let (lines, plan) = if head.starts_with(PARQUET_MAGIC) {
@@ -151,9 +151,9 @@ fn whole(mut bytes: Vec<u8>, reader: impl Read) -> io::Result<bytes::Bytes> {
         }
     }
     match bytes.len() as u64 > PIPED_PARQUET_BYTES_MAX {
-        true => {
-            Err(io::Error::other("Parquet of more than 256 MiB is read from a file only, and not compressed again"))
-        }
+        true => Err(io::Error::other(
+            "Parquet input over 256 MiB cannot be piped or compressed; pass the plain .parquet file",
+        )),
         false => Ok(bytes.into()),
     }
 }

@@ -79,7 +79,8 @@ impl FromStr for Lines {
 
     fn from_str(text: &str) -> Result<Lines, String> {
         if let Some(path) = text.strip_prefix('@') {
-            return Lines::of_rejects(path).map_err(|error| format!("reading it as a file of --rejects: {error}"));
+            return Lines::of_rejects(path)
+                .map_err(|error| format!("cannot read the file as --rejects output: {error}"));
         }
         let run = |text: &str| {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -90,7 +91,7 @@ impl FromStr for Lines {
             .map(run)
             .collect::<Option<_>>()
             .map(Lines::of)
-            .ok_or_else(|| "write them like 3,17-20".to_owned())
+            .ok_or_else(|| "expected line numbers such as 3,17-20".to_owned())
     }
 }
 

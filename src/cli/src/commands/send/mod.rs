@@ -58,78 +58,80 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// Send events from files, stdin or a growing log
 ///
-/// The input is recognised by its content, plain or compressed with gzip or zstd: NDJSON as in the example below, other
-/// JSON, CSV, Parquet, results of JMeter, k6, Gatling and Locust, access logs, OTLP traces. A line on stderr says what it
-/// was taken for.
+/// The format is detected from the content and reported on stderr: NDJSON as in the example below, other JSON, CSV, Parquet,
+/// JMeter, k6, Gatling and Locust results, access logs and OTLP traces. Input can be compressed with gzip or zstd.
 ///
-/// Requests without an answer are sent again, to the next server if there are several, until --timeout has passed
-/// without progress; each event counts once all the same. Prints accepted, duplicate (counted before) and rejected on
-/// stdout; rejected lines go to stderr with number and reason, and the exit code is 1 if there are any.
+/// Failed requests are retried, on the next server if there are several, and each event still counts once. The numbers of accepted,
+/// duplicate and rejected events go to stdout. Rejected lines are reported on stderr, and make the exit code 1.
 ///
-/// A file that the same user has sent before, unchanged, is recognised and not counted twice. Input from a pipe is not.
+/// If the same user sends an unchanged file again, its events are not counted twice. This does not apply to input from a pipe.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-An event:
-  {\"app_id\": \"checkout\", \"timestamp\": \"2026-11-22T20:15:03.123Z\", \"response_time_ms\": 12.75}
+Event format:
+  {\"app_id\":\"cart\",\"timestamp\":\"2026-11-22T20:15:03Z\",\"response_time_ms\":12.75}
 
 Examples:
   hourmark send events.ndjson
-  zcat logs-*.gz | hourmark send --server http://10.0.0.5:3600 --server http://10.0.0.6:3600
-  hourmark send events.ndjson.zst --rejects rejected.ndjson -o json
   hourmark send results.jtl more-results.jtl.gz
-  hourmark send export.csv --app Service --value Took --unit s --timezone Europe/Berlin
+  # From a pipe, with failover between two nodes
+  zcat logs-*.gz | hourmark send --server 10.0.0.5:3600,10.0.0.6:3600
+  # Save the reasons for rejected lines
+  hourmark send events.ndjson.zst --rejects rejected.ndjson -o json
+  # Name the columns of a CSV file
+  hourmark send export.csv --app Service --value Took --unit s --tz Asia/Tokyo
+  # Follow a log, like tail -F
   hourmark send --follow /var/log/nginx/access.log --fixed-app shop
 
-After a run that failed midway, the message tells how to go on without counting anything twice.
-Then look at them: `hourmark top`, or the dashboard at the node's address.")]
+If a run fails or is interrupted, the command prints how to resume without counting any event twice. To see the results, run \
+`hourmark top`, or open a node's address in a browser.")]
 pub struct Arguments {
-    /// The files; - or nothing is stdin
+    /// Input files, or - for stdin [default: stdin]
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     files: Vec<PathBuf>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Write rejected lines here instead of stderr, as JSON lines of line, code and message
+    /// Write the line number, error code and message of each rejected line to this file as NDJSON, instead of to stderr
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     rejects: Option<PathBuf>,
-    /// Write rejected lines here as they were, to be mended and sent alone
+    /// Copy the rejected lines to this file, so that you can fix and send them separately
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     rejected_lines: Option<PathBuf>,
-    /// Send FILE as it grows, until a signal comes; each line counts once, also across rotation and restarts
+    /// Keep sending FILE as it grows, until interrupted. Each line counts once, even across log rotation and restarts
     #[arg(long, requires = "files", conflicts_with_all = ["producer", "again", "lines", "body_bytes", "connections"])]
     follow: bool,
-    /// Where --follow remembers its position [default: in ~/.local/state/hourmark]
+    /// File in which --follow saves its position [default: a file in ~/.local/state/hourmark]
     #[arg(long, value_name = "FILE", requires = "follow", value_hint = clap::ValueHint::FilePath)]
     state: Option<PathBuf>,
     /// Give up after this long without progress
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
     timeout: Duration,
-    /// Requests in flight at once
+    /// Number of concurrent requests
     #[arg(long, value_name = "NUMBER", default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=256))]
     connections: u16,
-    /// Lines of one request, in bytes before they are encoded or compressed
+    /// Amount of input per request, before encoding and compression
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = body_bytes)]
     body_bytes: usize,
-    /// How NDJSON is sent: as the lines it has, or as columnar batches, a tenth of the bytes
+    /// Request format for NDJSON input. Binary batches are about a tenth of the size
     #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = BodyFormat::Ndjson)]
     body_format: BodyFormat,
-    /// Compress bodies: this saves network traffic and costs CPU time on both sides
-    #[arg(long, value_name = "HOW", value_enum, default_value_t = Compression::None)]
+    /// Compress requests, which saves network traffic but costs CPU time on both sides
+    #[arg(long, value_name = "METHOD", value_enum, default_value_t = Compression::None)]
     compress: Compression,
-    /// Identity of this run; the same input under the same identity counts once [default: from the file's content]
+    /// Producer ID. The same input with the same ID counts once [default: derived from the file's content]
     #[arg(long, value_name = "ID", value_parser = producer)]
     producer: Option<ProducerId>,
-    /// Skip the bodies before this one, to continue a run that failed midway
+    /// Resume a failed run at this request number
     #[arg(long, value_name = "NUMBER", default_value_t = 0, requires = "producer")]
     resume_at: u64,
-    /// With --resume-at: the lines at which bodies of a pipe began, as the message of the failed run names them
+    /// With --resume-at: the first line of each request for piped input, as printed by the failed run
     #[arg(long, value_name = "LINES", value_delimiter = ',', requires = "resume_at")]
     cuts: Vec<u64>,
-    /// Count the file even if it was sent before, as after it was erased
+    /// Count the file even if it was sent before, for example after erasing its events
     #[arg(long, conflicts_with = "producer")]
     again: bool,
-    /// Send only these lines, such as 3,17-20, once they are mended; @FILE: those that --rejects wrote there
+    /// Send only these lines, for example after fixing them: 3,17-20, or @FILE for the lines listed in a --rejects file
     #[arg(long, value_name = "NUMBERS")]
     lines: Option<Selected>,
     #[command(flatten)]
@@ -139,19 +141,20 @@ pub struct Arguments {
 /// Parses a size that every node accepts, whatever its `body_bytes_max` is.
 fn body_bytes(text: &str) -> Result<usize, String> {
     let bytes = parse_bytes(text).filter(|bytes| (1..=8 << 20).contains(bytes));
-    bytes.ok_or_else(|| "takes a size from 1B to 8MiB, such as 256KiB".into())
+    bytes.ok_or_else(|| "expected a size from 1B to 8MiB, such as 256KiB".into())
 }
 
 fn producer(text: &str) -> Result<ProducerId, String> {
     // Blanks at the ends of a header's value are lost.
     let producer = ProducerId::new(text).filter(|_| text.trim() == text);
-    producer.ok_or_else(|| "takes 1 to 256 bytes without control characters, and no blank at either end".into())
+    producer.ok_or_else(|| "expected 1 to 256 bytes, without control characters or leading and trailing spaces".into())
 }
 
 /// Sends all inputs and prints the totals.
 pub async fn run(arguments: &Arguments) -> Outcome {
     arguments.check()?;
-    let client = arguments.connection.client()?;
+    let connection = &arguments.connection;
+    let client = if arguments.follow { connection.patient_client()? } else { connection.client()? };
     let stdin = [PathBuf::from("-")];
     let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
     let create = |path: &Option<PathBuf>, flag| {
@@ -189,9 +192,9 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         if failure.is_some() {
             let others =
                 paths[number..].iter().map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ");
-            run.advice.extend(
-                (!others.is_empty()).then(|| format!("Not sent yet, and to be sent without those flags: {others}")),
-            );
+            run.advice.extend((!others.is_empty()).then(|| {
+                format!("These files were not sent. Send them in a separate run, without any resume flags:\n  {others}")
+            }));
             break;
         }
     }
@@ -208,8 +211,7 @@ impl Arguments {
     fn check(&self) -> Outcome {
         let max = encode::LINES_BYTES_MAX;
         if self.body_format == BodyFormat::Binary && self.body_bytes > max {
-            let why =
-                format!("--format binary takes --body-bytes up to {}: that fits a batch for sure", format_bytes(max));
+            let why = format!("with --format binary, --body-bytes must be at most {}", format_bytes(max));
             return Err(Failure::new(Exit::Usage, why));
         }
         let for_one = [
@@ -219,19 +221,19 @@ impl Arguments {
             ("--rejected-lines", self.rejected_lines.is_some()),
         ];
         if let Some((flag, _)) = for_one.iter().find(|(_, is_given)| *is_given && self.files.len() > 1) {
-            return Err(Failure::new(Exit::Usage, format!("{flag} takes one file at a time")));
+            return Err(Failure::new(Exit::Usage, format!("{flag} works with only one file at a time")));
         }
         if !self.cuts.is_sorted_by(|one, next| one < next) {
-            return Err(Failure::new(Exit::Usage, "--cuts takes ascending numbers"));
+            return Err(Failure::new(Exit::Usage, "the numbers in --cuts must be in ascending order"));
         }
         // Before any is sent: a misspelt name must not leave half of an import.
         let named = self.files.iter().filter(|path| *path != Path::new("-"));
         match named.filter_map(|path| Some((path, path.metadata().err()?))).next() {
             Some((path, error)) if !self.follow => {
-                Err(Failure::new(Exit::Usage, format!("opening {}: {error}", path.display())))
+                Err(Failure::new(Exit::Usage, format!("cannot open {}: {error}", path.display())))
             }
             _ if self.follow && self.files[0] == Path::new("-") => {
-                Err(Failure::new(Exit::Usage, "--follow takes a file; a pipe is sent as it comes without it"))
+                Err(Failure::new(Exit::Usage, "--follow requires a file; to stream from a pipe, remove --follow"))
             }
             _ => Ok(()),
         }
@@ -281,7 +283,7 @@ impl Run<'_> {
     /// The inner error concerns this input alone.
     async fn open(&mut self, path: &Path, stop: Option<Stop>) -> Result<Result<Input, Failure>, Failure> {
         if self.arguments.files.is_empty() && io::stdin().is_terminal() {
-            tell("reading events from the terminal, one per line; end with Ctrl-D");
+            tell("reading events from the terminal, one per line; press Ctrl-D to finish");
         }
         let (tasks, path, fields, its_stop) = (tasks(), path.to_owned(), self.arguments.fields.clone(), stop.clone());
         let mut opening = std::pin::pin!(tasks.blocking(move || Input::open(Some(&path), &fields, its_stop)));
@@ -318,7 +320,7 @@ impl Run<'_> {
             let max = format_bytes(encode::LINES_BYTES_MAX);
             return Err(Failure::new(
                 Exit::Usage,
-                format!("{name} is sent in batches, which take --body-bytes up to {max}"),
+                format!("{name} is sent as binary batches, so --body-bytes must be at most {max}"),
             ));
         }
         let whole = self.producer_of(file).await?;
@@ -340,23 +342,27 @@ impl Run<'_> {
         self.report.rejected(&ledger.remaining())?;
         match outcome {
             Ok(()) => {}
-            Err(Abort::SentBefore(failure)) => return Err(failure),
+            Err(Abort::Final(failure)) => return Err(failure),
             Err(Abort::Resumable(failure)) => {
                 self.advice.push(flow.how_to_continue(&ledger));
                 return Err(failure);
             }
         }
         if arguments.lines.is_some() && ledger.totals == Totals::default() {
-            return Err(Failure::new(Exit::Usage, format!("{name} has none of the lines that --lines names")));
+            return Err(Failure::new(Exit::Usage, format!("{name} has no events on the lines given in --lines")));
         }
         if is_mapped && ledger.totals.accepted + ledger.totals.duplicate + ledger.totals.rejected == 0 {
-            self.advice.push(format!("{name} has no requests in it."));
+            self.advice.push(format!("{name} contains no requests."));
         }
         self.advise(file, &flow, &ledger, &learned);
         if let Some(producer) = whole.filter(|whole| *whole != sender.producer && ledger.totals.accepted > 0) {
             // Uses up the first sequence of the file's own producer, so that the file is recognised although it came under another one.
             // A refusal means that it is used already.
-            let _ = Sender { producer, ..sender }.request(0, Bytes::new(), BodyFormat::Ndjson).await;
+            let sender = Sender { producer, ..sender };
+            tokio::select! {
+                _ = sender.request(0, Bytes::new(), BodyFormat::Ndjson) => {}
+                () = self.signals.next() => return Err(Failure::new(Exit::Failed, "interrupted")),
+            }
         }
         change.get().map_or(Ok(()), |ColumnsChange { line }| {
             let servers = arguments.connection.flags();
@@ -364,7 +370,7 @@ impl Run<'_> {
                 format!(":\n  tail -n +{line} {} | hourmark send{servers}", quoted(&file.to_string_lossy()))
             });
             let why = format!(
-                "the columns change at line {line} of {name}. The lines before it are sent; send the others apart{rest}"
+                "the columns change at line {line} of {name}. The lines before it were sent. Send the remaining lines separately{rest}"
             );
             Err(Failure::new(Exit::Failed, why))
         })

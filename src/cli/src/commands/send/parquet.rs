@@ -35,11 +35,11 @@ pub struct Rows {
 
 /// Runs code of the library, which panics on some damaged files.
 fn guarded<T>(work: impl FnOnce() -> Result<T, ParquetError>) -> io::Result<T> {
-    let outcome =
-        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(ParquetError::General("it is damaged".into())));
+    let outcome = catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_| Err(ParquetError::General("the file is corrupt".into())));
     outcome.map_err(|error| {
         let is_codec = error.to_string().contains("Disabled feature");
-        let hint = if is_codec { "; write it with snappy, zstd or gzip" } else { "" };
+        let hint = if is_codec { "; rewrite the file with snappy, zstd or gzip compression" } else { "" };
         io::Error::other(format!("{error}{hint}"))
     })
 }

@@ -27,12 +27,12 @@ impl Written {
         if identity(path).is_some_and(|own| inputs.iter().any(|other| input(other) == Some(own))) {
             return Err(Failure::new(
                 Exit::Usage,
-                format!("{flag} {} would overwrite the input: name another file", path.display()),
+                format!("{flag} {} would overwrite the input; choose another file", path.display()),
             ));
         }
         let opened = File::options().create(true).write(true).append(appends).truncate(!appends).open(path);
         let file =
-            opened.map_err(|error| Failure::io(format!("creating the file of {flag} {}", path.display()), &error))?;
+            opened.map_err(|error| Failure::io(format!("creating the {flag} file {}", path.display()), &error))?;
         let is_empty = file.metadata().is_ok_and(|file| file.len() == 0);
         Ok(Written { file: BufWriter::new(file), flag, is_empty })
     }
@@ -60,7 +60,7 @@ impl Written {
     }
 
     fn failure(&self, error: &io::Error) -> Failure {
-        Failure::io(format!("writing the file of {}", self.flag), error)
+        Failure::io(format!("writing the {} file", self.flag), error)
     }
 }
 

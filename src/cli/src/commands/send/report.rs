@@ -91,7 +91,7 @@ impl Report {
         for warning in &receipt.warnings {
             let kind = format!("{}{}", self.prefix(), warning.split(':').next().unwrap_or_default());
             if !self.warned.contains(&kind) {
-                self.bar.suspend(|| tell(format_args!("warning: {}{warning}", self.prefix())));
+                self.say(format_args!("warning: {}{warning}", self.prefix()));
                 self.warned.push(kind);
             }
         }
@@ -99,6 +99,11 @@ impl Report {
         let rejected = ledger.answer(piece, body.first_line, body.bytes.len() as u64, receipt);
         self.progress(position, &ledger.totals);
         self.rejected(&rejected)
+    }
+
+    /// Prints a message above the progress bar.
+    pub fn say(&self, message: impl std::fmt::Display) {
+        self.bar.suspend(|| tell(message));
     }
 
     fn prefix(&self) -> String {
@@ -125,7 +130,7 @@ impl Report {
             }
             self.shown += 1;
             if !self.is_terminal || self.shown <= SHOWN_MAX {
-                self.bar.suspend(|| tell(format_args!("{}line {line}: {code}: {message}", self.prefix())));
+                self.say(format_args!("{}line {line}: {code}: {message}", self.prefix()));
             }
         }
         // Live input has no end at which files would be closed.
@@ -149,10 +154,10 @@ impl Report {
     pub fn finish(self, ledger: &Ledger, producer: &str, format: Format) -> String {
         self.bar.finish_and_clear();
         if self.is_terminal && self.shown > SHOWN_MAX {
-            tell(format_args!("… and {} more; --rejects FILE writes down every one", self.shown - SHOWN_MAX));
+            tell(format_args!("… and {} more; use --rejects FILE to save them all", self.shown - SHOWN_MAX));
         }
         if ledger.unlisted > 0 {
-            tell(format_args!("{} further lines were rejected that the server did not list", ledger.unlisted));
+            tell(format_args!("{} more lines were rejected, but the server did not list them", ledger.unlisted));
         }
         summary(ledger, self.started.elapsed(), producer, format)
     }

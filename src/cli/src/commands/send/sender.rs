@@ -44,8 +44,8 @@ impl Prepared {
     pub fn receipt(self, receipt: Receipt) -> Result<Receipt, Error> {
         let Some(encoded) = self.encoded else { return Ok(receipt) };
         encoded.receipt(receipt).ok_or_else(|| Error::Foreign {
-            server: "a server".into(),
-            why: "its receipt is not about the events of the batch that was sent".into(),
+            server: "the server".into(),
+            why: "the response does not match the batch that was sent".into(),
         })
     }
 }

@@ -14,40 +14,47 @@ use crate::queries::flags::{Compare, Measures, Parameters, Range, Selection, as_
 use crate::queries::hints;
 use serde_json::value::RawValue;
 use show::{Top, View};
+use std::convert::Infallible;
 
 /// Nodes give no more apps a curve.
 const CURVES_MAX: u16 = 200;
 
-/// Rank all apps: the slowest, the busiest, or those that got slower
+/// Rank apps: the slowest, the busiest, or those that got slower
 ///
-/// Shows the worst first, and all selected apps merged into one. Without a range it is of the last hour.
+/// Lists the worst apps first, followed by the total of all selected apps. The default range is the last hour.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hourmark top                                     the slowest of the last hour, by p99
-  hourmark top --compare week --by p95_change      which got slower this week
+  # The slowest apps of the last hour, by p99
+  hourmark top
+  # Apps that got slower this week
+  hourmark top --compare week --by p95_change
+  # Yesterday's busiest apps
   hourmark top --by count --from yesterday --to today --tz Europe/Paris
+  # SLO report: 99.9% of requests should take less than 300 ms
   hourmark top --by below --below 300 --slo 99.9 --last 30d --prefix shop-
+  # Refresh every two seconds
   watch hourmark top
 
-A change is the `same` if it is within the bounds of both estimates. Few events vary a lot: see
---count-min. Tables are rounded and leave out columns that do not fit; JSON and CSV have all.
-`hourmark export` writes all apps to a file. Exit code 3: no events in the range.")]
+A change is shown as `same` if it is within the error bounds of the two estimates. Use --count-min to hide apps with too few \
+events for a stable result. Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
+
+The exit code is 3 if there are no events in the range.")]
 pub struct Arguments {
-    /// count, sum, average, min, median, max, a percentile, below, apdex or name; with --compare also a figure's change, as in
-    /// p95_change
-    #[arg(long, value_name = "FIGURE", default_value = "p99")]
+    /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, below, apdex or name. With --compare, add
+    /// _change to rank by the change: p95_change
+    #[arg(long, value_name = "STATISTIC", default_value = "p99", value_parser = statistic)]
     by: String,
-    /// Compare with the same range an hour, a day or a week before; without a range, of the last one
-    #[arg(long, value_enum, value_name = "WITH")]
+    /// Compare with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
+    #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
-    /// How many apps, up to 1000
+    /// Number of apps to show, up to 1000
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 15, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
-    /// The smallest or the largest first [default: the worst]
+    /// Sort order [default: worst first]
     #[arg(long, value_parser = ["asc", "desc"])]
     order: Option<String>,
-    /// Leave out apps with fewer events in the range
+    /// Hide apps with fewer events than this in the range
     #[arg(long, value_name = "NUMBER")]
     count_min: Option<u64>,
     #[command(flatten)]
@@ -60,6 +67,15 @@ pub struct Arguments {
     measures: Measures,
     #[command(flatten)]
     asking: QueryFlags,
+}
+
+/// Translates other spellings of `average`. The node validates the name.
+fn statistic(name: &str) -> Result<String, Infallible> {
+    let alias = ["avg", "mean"].into_iter().find_map(|alias| name.strip_prefix(alias));
+    Ok(match alias {
+        Some(suffix @ ("" | "_change")) => format!("average{suffix}"),
+        _ => name.to_owned(),
+    })
 }
 
 impl Arguments {
@@ -88,14 +104,14 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let top: Top = serde_json::from_str(answer.get()).map_err(unreadable)?;
     if top.total.is_none() {
         if let Some(cut) = top.cut.as_ref().filter(|_| top.from == top.to) {
-            return Err(Failure::new(Exit::NotFound, format!("nothing was read\n{}", clock.cut(cut))));
+            return Err(Failure::new(Exit::NotFound, format!("the range is empty\n{}", clock.cut(cut))));
         }
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
         let hint = hints::for_range(&asker, selection, &clock, *compare, &again).await;
         let range = clock.range(&Times { from: top.from, to: top.to });
         let whose = as_flags(&selection.parameters());
-        let whose = if whose.is_empty() { whose } else { format!(" of apps with{whose}") };
+        let whose = if whose.is_empty() { whose } else { format!(" for apps matching{whose}") };
         return Err(Failure::new(Exit::NotFound, format!("no events{whose} {range}{hint}")));
     }
     let cut = top.cut.clone();
@@ -108,7 +124,7 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     cut.iter().for_each(|cut| tell(clock.cut(cut)));
     // Who has not chosen a question yet may not know what can be asked.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
-        tell(format_args!("Which got slower: {}", asker.command("top --compare week --by p95_change")));
+        tell(format_args!("To find apps that got slower:\n  {}", asker.command("top --compare week --by p95_change")));
     }
     Ok(())
 }

@@ -66,20 +66,31 @@ impl View<'_> {
         title + &table::text(&names, &self.columns(&rows, apps.len(), compared.is_some()), screen)
     }
 
-    /// The figure of the ranking is the last number, with its change and its charts beside it. The first `apps` rows are ranked.
+    /// The statistics always have the same order. The comparison and the charts of the ranked statistic follow them. The first `apps`
+    /// rows are ranked.
     fn columns(&self, rows: &[&Row], apps: usize, is_compared: bool) -> Vec<Column> {
         let (mut figures, changed) = (Statistic::all(rows), self.by.strip_suffix("_change"));
         let highest =
             figures.iter().copied().rfind(|figure| matches!(figure, Statistic::Median | Statistic::Quantile(_)));
         let ranked = Statistic::named(changed.unwrap_or(self.by)).or(highest).unwrap_or(Statistic::Median);
-        figures.retain(|figure| *figure != ranked);
-        let mut columns: Vec<_> = figures.iter().map(|figure| figure.column(rows, self.has_quantiles)).collect();
+        if !figures.contains(&ranked) {
+            let position = figures.iter().take_while(|figure| **figure < ranked).count();
+            figures.insert(position, ranked);
+        }
         let before: Vec<_> = rows.iter().map(|row| row.change.as_ref().map(|change| &change.before)).collect();
         let decimals = decimals(rows.iter().chain(before.iter().flatten()).filter_map(|row| ranked.of(row)));
         let title = rows.first().map(|row| ranked.title(row)).unwrap_or_default();
-        columns.push(Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(row), decimals))));
+        let column = |figure: &Statistic| {
+            if *figure == ranked {
+                Column::right(&title, NEEDED, rows.iter().map(|row| ranked.cell(Some(row), decimals)))
+            } else {
+                figure.column(rows, self.has_quantiles)
+            }
+        };
+        let mut columns: Vec<_> = figures.iter().map(column).collect();
         if is_compared {
-            columns.push(Column::right("before", NEEDED, before.iter().map(|row| ranked.cell(*row, decimals))));
+            let cells = before.iter().map(|row| ranked.cell(*row, decimals));
+            columns.push(Column::right(format!("{title} before"), NEEDED, cells));
             columns.push(Column::right("change", NEEDED, rows.iter().map(|row| ranked.change(row))));
         }
         if self.screen.has_charts {
@@ -132,19 +143,31 @@ mod tests {
     #[test]
     fn a_change_within_the_bounds_is_none_and_all_apps_come_last() {
         let view =
-            View { by: "p95_change", has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(60, true) };
+            View { by: "p95_change", has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(64, true) };
         let table = view.table(top());
         assert_eq!(
             table.lines().skip(2).collect::<Vec<_>>(),
             [
                 "before: from 2026-11-09 00:00 to 2026-11-16 00:00 UTC",
-                "app         count  average  median  max  p95  before  change",
-                "checkout       10      300     300  300  300     200    +50%",
-                "cart           10      101     101  101  101     100    same",
-                "=search        10      400     400  400  400             new",
-                "(all apps)     10      190     190  190  190     200   -5.0%",
+                "app         count  average  median  p95  max  p95 before  change",
+                "checkout       10      300     300  300  300         200    +50%",
+                "cart           10      101     101  101  101         100    same",
+                "=search        10      400     400  400  400                 new",
+                "(all apps)     10      190     190  190  190         200   -5.0%",
             ]
         );
+    }
+
+    #[test]
+    fn the_order_of_the_columns_does_not_depend_on_the_ranking() {
+        for by in ["count", "sum", "average", "min", "median", "p95", "p95_change", "max", "name"] {
+            let view = View { by, has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(200, false) };
+            let table = view.table(top());
+            let titles: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
+            let expected = ["app", "count", "sum", "average", "min", "median", "p95", "max"];
+            let expected: Vec<_> = expected.into_iter().filter(|title| *title != "sum" || by == "sum").collect();
+            assert!(titles.starts_with(&expected), "by {by}:\n{table}");
+        }
     }
 
     #[test]

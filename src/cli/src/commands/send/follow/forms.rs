@@ -66,7 +66,7 @@ impl Forms<'_> {
         if !plan.is_by_lines() {
             let what = what.unwrap_or_default();
             let why = format!(
-                "{name} cannot be followed, which needs one record a line in UTF-8. It is {what}\n`tail -F FILE | hourmark send` takes it."
+                "cannot follow {name}: --follow requires UTF-8 with one record per line, but the file is {what}\nUse `tail -F FILE | hourmark send` instead."
             );
             return Err(Failure::new(Exit::Usage, why));
         }

@@ -106,7 +106,7 @@ impl Generations {
             let is_missed = missed_since.is_some_and(|since| since.elapsed() >= SURVEY_EVERY);
             if file.is_none() && is_missed && track.has_events && !std::mem::replace(&mut track.is_finished, true) {
                 tell(format_args!(
-                    "warning: {} was rotated to a file that is not found: if that has more than {} lines, the others are not counted",
+                    "warning: {} was rotated, and the rotated file was not found; any lines after line {} of that file are not counted",
                     self.log.display(),
                     track.lines
                 ));

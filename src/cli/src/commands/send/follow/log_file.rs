@@ -26,7 +26,7 @@ pub struct LogFile {
 impl LogFile {
     fn open(path: PathBuf, is_current: bool) -> io::Result<LogFile> {
         if !path.metadata()?.is_file() {
-            return Err(io::Error::other("it is no regular file"));
+            return Err(io::Error::other("not a regular file"));
         }
         let file = File::open(&path)?;
         let mut opened = LogFile {

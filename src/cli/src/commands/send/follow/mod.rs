@@ -54,14 +54,14 @@ pub async fn run(
 ) -> Result<String, Failure> {
     let mut signals = Signals::new()?;
     let given = &arguments.files[0];
-    let log =
-        absolute(given).map_err(|error| Failure::new(Exit::Usage, format!("opening {}: {error}", given.display())))?;
+    let log = absolute(given)
+        .map_err(|error| Failure::new(Exit::Usage, format!("cannot open {}: {error}", given.display())))?;
     let path = arguments.state.clone().or_else(|| state::usual_path(&log));
     let path = path.ok_or_else(|| {
-        Failure::new(Exit::Usage, "there is no home directory to remember the position in: give --state FILE")
+        Failure::new(Exit::Usage, "there is no home directory in which to save the position; pass --state FILE")
     })?;
-    let (store, state) =
-        Store::open(&path).map_err(|error| Failure::io(format!("opening the state {}", path.display()), &error))?;
+    let (store, state) = Store::open(&path)
+        .map_err(|error| Failure::io(format!("opening the state file {}", path.display()), &error))?;
     let state = match state {
         Some(state) => state,
         None => {
@@ -76,8 +76,8 @@ pub async fn run(
             }
         }
     };
-    let missing = if log.exists() { "" } else { ", which is not there yet" };
-    tell(format_args!("following {}{missing}; the position is kept in {}", given.display(), store.path.display()));
+    let missing = if log.exists() { "" } else { ", which does not exist yet" };
+    tell(format_args!("following {}{missing}; the position is saved in {}", given.display(), store.path.display()));
     let generations = Generations::new(log, state.history.clone(), &state.tracks);
     let sender = arguments.sender(client, state.producer.clone());
     let mut follower =
@@ -91,7 +91,7 @@ pub async fn run(
     };
     tokio::select! {
         outcome = follower.follow(&is_ending) => outcome?,
-        () = ending => tell("the last request has no answer yet: the next start sends it again"),
+        () = ending => tell("the last request was not acknowledged, and will be resent on the next run"),
     }
     Ok(follower.state.producer)
 }
@@ -180,7 +180,10 @@ impl Follower<'_> {
             (track.header_at, *plan) = (Some(track.offset + used as u64), None);
         } else if used == 0 {
             if !bytes.is_empty() && !file.is_current {
-                tell(format_args!("line {} of {name} has no end, and counts when it gets one", track.lines + 1));
+                tell(format_args!(
+                    "line {} of {name} is incomplete, and will be sent when it ends with a newline",
+                    track.lines + 1
+                ));
             }
             *held_since = bytes.contains(&b'\n').then(|| held_since.unwrap_or_else(Instant::now));
             (track.read_up_at, track.is_finished) = (Some(length), !file.is_current);
@@ -214,12 +217,12 @@ impl Follower<'_> {
             self.sender.progressed_at.set(Instant::now());
             match self.sender.request(self.state.sequence, body.clone(), format).await {
                 Ok(receipt) => break receipt,
-                Err(error @ Error::Unavailable { .. }) => tell(format_args!("{error}; trying on")),
+                Err(error @ Error::Unavailable { .. }) => tell(format_args!("{error}; retrying")),
                 Err(error @ Error::Unreachable { .. }) => return Err(error.into()),
                 Err(error) => {
                     return Err(Failure::new(
                         Exit::Failed,
-                        format!("{error}\nThe next start sends these lines again."),
+                        format!("{error}\nThese lines will be resent on the next run."),
                     ));
                 }
             }
@@ -233,7 +236,7 @@ impl Follower<'_> {
         self.state.tracks = self.generations.tracks();
         self.store
             .save(&self.state)
-            .map_err(|error| Failure::io(format!("writing the state {}", self.store.path.display()), &error))
+            .map_err(|error| Failure::io(format!("writing the state file {}", self.store.path.display()), &error))
     }
 }
 

@@ -61,13 +61,14 @@ impl Store {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         let lock = File::create(path.with_added_extension("lock"))?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => io::Error::other("another `hourmark send` follows with it"),
+            TryLockError::WouldBlock => io::Error::other("the file is in use by another `hourmark send --follow`"),
             TryLockError::Error(error) => error,
         })?;
         let state = match fs::read(&path) {
-            Ok(bytes) => {
-                Some(decode(&bytes).ok_or_else(|| io::Error::other("it is damaged, or no state of this version"))?)
-            }
+            Ok(bytes) => Some(
+                decode(&bytes)
+                    .ok_or_else(|| io::Error::other("the file is corrupt, or was written by another version"))?,
+            ),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };

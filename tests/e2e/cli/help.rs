@@ -1,0 +1,63 @@
+//! The help of every command, which is also the page `docs/reference/commands.md`.
+
+use super::hourmark_in;
+use std::fmt::Write as _;
+use std::path::Path;
+
+const HEADER: &str = "# Commands
+
+<!-- Generated from the help texts; `UPDATE=1 cargo test --workspace --test e2e help` rewrites it. -->
+
+This page shows the output of `hourmark COMMAND --help`. [Configuration](configuration.md) explains the flags of `hourmark start` in
+detail, and [Simulation](../internals/simulation.md) covers `hourmark simulate`.
+";
+
+/// Returns each command with its help, starting with `hourmark` itself.
+async fn all_help(columns: &str) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    let mut pending = vec![Vec::<String>::new()];
+    while let Some(command) = pending.pop() {
+        let flag = if command == ["start"] { "-h" } else { "--help" };
+        let arguments: Vec<&str> = command.iter().map(String::as_str).chain([flag]).collect();
+        let ran = hourmark_in(&[("COLUMNS", columns)], &arguments, b"").await;
+        assert_eq!((ran.code, ran.stderr.as_str()), (0, ""), "{arguments:?}");
+        for name in subcommands(&ran.stdout).into_iter().rev() {
+            pending.push([&command[..], &[name.to_owned()]].concat());
+        }
+        all.push((format!("hourmark {}", command.join(" ")).trim_end().to_owned(), ran.stdout));
+    }
+    all
+}
+
+/// The commands that are listed between the usage and the options. `simulate` is left out, because its help depends on the build.
+fn subcommands(help: &str) -> Vec<&str> {
+    let lines = help.lines().skip_while(|line| !line.starts_with("Usage:"));
+    let lines = lines.take_while(|line| !["Arguments:", "Options:"].contains(line));
+    let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| !["", "help", "simulate"].contains(name)).collect()
+}
+
+#[tokio::test]
+async fn the_command_reference_is_the_help() {
+    let mut page = HEADER.to_owned();
+    for (command, help) in all_help("100").await {
+        let lines: Vec<_> = help.lines().map(str::trim_end).collect();
+        write!(page, "\n## {command}\n\n```text\n{}\n```\n", lines.join("\n")).unwrap();
+    }
+    assert!(page.contains("## hourmark key create") && page.contains("## hourmark man"), "commands are missing");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/commands.md");
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, &page).unwrap();
+    }
+    assert_eq!(page, std::fs::read_to_string(&path).unwrap(), "run with UPDATE=1 to rewrite {}", path.display());
+}
+
+#[tokio::test]
+async fn no_example_wraps_in_80_columns() {
+    for ((command, wide), (_, narrow)) in all_help("100").await.iter().zip(&all_help("80").await) {
+        let examples = wide.lines().skip_while(|line| !line.starts_with("Example")).skip(1);
+        for example in examples.filter(|line| line.starts_with("  ")) {
+            assert!(narrow.lines().any(|line| line == example), "{command}: {example}");
+        }
+    }
+}

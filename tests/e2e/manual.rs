@@ -1,0 +1,117 @@
+//! Runs the `console` blocks of the README and the tutorial in a terminal, as a reader who pastes them would.
+//!
+//! The sample data is random, so numbers are not compared. Every word that a page shows must be printed.
+
+use crate::support::terminal::run_in_terminal;
+use crate::support::{binary, eventually, reserve_ports};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
+
+/// Words in the pasted output that depend on the day or on the order of concurrent requests.
+const VARIABLE_WORDS: [&str; 8] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "late"];
+
+/// The commands of a `console` block, and the output that the page shows for them.
+#[derive(Default)]
+struct Block {
+    script: String,
+    output: String,
+}
+
+fn console_blocks(page: &str) -> Vec<Block> {
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).unwrap();
+    let parse = |rest: &str| {
+        let mut block = Block::default();
+        for line in rest.lines().take_while(|line| *line != "```") {
+            let is_in_quotes = block.script.matches('\'').count() % 2 == 1;
+            match line.strip_prefix("$ ").or(is_in_quotes.then_some(line)) {
+                Some(command) => block.script.extend([command, "\n"]),
+                None => block.output.extend([line, "\n"]),
+            }
+        }
+        block
+    };
+    text.split("```console\n").skip(1).map(parse).collect()
+}
+
+/// A `hourmark dev` cluster on reserved ports, and a working directory.
+struct Session {
+    dev: Child,
+    base_port: u16,
+    directory: TempDir,
+}
+
+impl Session {
+    fn start() -> Session {
+        let directory = tempfile::tempdir().unwrap();
+        let base_port = reserve_ports(22);
+        let banner = File::create(directory.path().join("banner")).unwrap();
+        let mut command = Command::new(binary());
+        command.args(["dev", "--base-port", &base_port.to_string()]).env("TMPDIR", directory.path());
+        let dev = command.stdin(Stdio::null()).stdout(banner).stderr(Stdio::null()).spawn().unwrap();
+        let session = Session { dev, base_port, directory };
+        eventually("the banner", || session.banner().contains("Ctrl-C").then_some(()));
+        session
+    }
+
+    fn banner(&self) -> String {
+        fs::read_to_string(self.directory.path().join("banner")).unwrap()
+    }
+
+    /// Runs a block, checks its output, and returns that output.
+    fn check(&self, block: &Block) -> String {
+        let printed = if block.script == "hourmark dev\n" { self.banner() } else { self.run(&block.script) };
+        let words = block.output.split(|letter: char| !letter.is_ascii_alphabetic());
+        for word in words.filter(|word| !VARIABLE_WORDS.contains(word)) {
+            assert!(printed.contains(word), "{word:?} is missing from the output of\n{}\n{printed}", block.script);
+        }
+        printed
+    }
+
+    fn run(&self, script: &str) -> String {
+        let address = |node: u16| format!("http://127.0.0.1:{}", self.base_port + 10 * node);
+        let documented = |node: u16| format!("http://127.0.0.1:{}/", 3600 + 10 * node);
+        let script =
+            (0..3).fold(script.to_owned(), |text, node| text.replace(&documented(node), &(address(node) + "/")));
+        let path = format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
+        let mut shell = Command::new("bash");
+        shell.args(["-e", "-o", "pipefail", "-c", &script]).current_dir(self.directory.path());
+        shell.env_clear().env("PATH", path).env("HOURMARK_SERVER", address(0));
+        let (status, printed) = run_in_terminal(shell, 140);
+        assert!(status.success(), "{status} (the examples need bash, awk and curl):\n{script}\n{printed}");
+        printed
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let _ = Command::new("kill").arg(self.dev.id().to_string()).status();
+        let _ = self.dev.wait();
+    }
+}
+
+/// The first app in the output of `hourmark top`.
+fn first_app(table: &str) -> &str {
+    let mut rows = table.lines().skip_while(|line| !line.starts_with("app "));
+    rows.nth(1).and_then(|row| row.split(' ').next()).unwrap_or_else(|| panic!("no table in:\n{table}"))
+}
+
+#[test]
+fn the_quick_start_ends_with_apps_in_the_default_view() {
+    let session = Session::start();
+    let printed: String = console_blocks("README.md").iter().map(|block| session.check(block)).collect();
+    assert!(printed.contains(r#""accepted":8643,"duplicate":0,"rejected":0"#), "{printed}");
+    assert!(session.run("hourmark top").starts_with("3 apps by p99"));
+}
+
+#[test]
+fn the_tutorial_finds_the_slowest_app_and_the_regression() {
+    let session = Session::start();
+    let blocks = console_blocks("docs/start/tutorial.md");
+    let printed: Vec<_> = blocks.iter().map(|block| session.check(block)).collect();
+    let output_of = |start: &str| &printed[blocks.iter().position(|block| block.script.starts_with(start)).unwrap()];
+    assert_eq!(first_app(output_of("hourmark top\n")), "payments");
+    assert_eq!(first_app(output_of("hourmark top --compare")), "checkout");
+    assert!(output_of("event=").contains(r#""accepted":0,"duplicate":1"#));
+}
