@@ -1,5 +1,6 @@
 //! Flags of the commands that talk to a cluster.
 
+use super::DEFAULT_SERVER;
 use super::failure::{Exit, Failure};
 use super::process::{quoted, tell, unless_empty};
 use cluster::Secret;
@@ -9,13 +10,6 @@ use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// The address of the first node of `hourmark dev`, and of a node with default settings.
-pub const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";
-
-/// What to do if nothing listens on [`DEFAULT_SERVER`].
-pub const NO_LOCAL_NODE: &str =
-    "Start a local cluster with `hourmark dev`, or pass a node's address with --server URL.";
 
 /// The servers to connect to, and the credentials for them.
 #[derive(Debug, clap::Args)]

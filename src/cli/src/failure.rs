@@ -1,6 +1,6 @@
 //! How a command fails: an exit code that scripts can rely on, and a message that says what to do.
 
-use super::connection::{DEFAULT_SERVER, NO_LOCAL_NODE};
+use super::DEFAULT_SERVER;
 use super::process::tell;
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config, hourmark_node as node};
@@ -90,7 +90,8 @@ impl From<client::Error> for Failure {
                 _ => Failure::new(Exit::Failed, error.to_string()),
             },
             client::Error::Unavailable { was_reached: false, servers, last, .. } if servers == DEFAULT_SERVER => {
-                Failure::new(Exit::Unavailable, format!("cannot connect to {last}\n{NO_LOCAL_NODE}"))
+                let hint = "Start a local cluster with `hourmark dev`, or pass a node's address with --server URL.";
+                Failure::new(Exit::Unavailable, format!("cannot connect to {last}\n{hint}"))
             }
             client::Error::Unavailable { was_reached, .. } => {
                 let message = error.to_string();

@@ -14,7 +14,12 @@ pub mod connection;
 pub mod failure;
 pub mod help;
 pub mod output;
+mod percentile;
 pub mod process;
 mod queries;
 pub mod runtime;
 mod signals;
+mod wrap;
+
+/// The address of the first node of `hourmark dev`, and of a node with default settings.
+const DEFAULT_SERVER: &str = "http://127.0.0.1:3600";

@@ -1,6 +1,6 @@
 //! What commands need of the process that they run in: stderr, variables, cores, and the shell that started it.
 
-use crate::output::screen::wrap_words;
+use crate::wrap::wrap_words;
 use std::fmt::Display;
 use std::io::Write as _;
 

@@ -106,7 +106,9 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         return Ok(reply);
     }
     Err(match reply.problem() {
-        Some(refusal) => Failed { why: refusal.to_string(), pause, cause: Cause::Passing },
+        Some(ErrorResponse { status, code, detail, .. }) => {
+            Failed { why: format!("{status} {code}: {detail}"), pause, cause: Cause::Passing }
+        }
         None => {
             Failed { why: reply.foreign(), pause, cause: if pause.is_zero() { Cause::Proxy } else { Cause::Passing } }
         }

@@ -127,7 +127,7 @@ async fn a_wait_is_reported_once_after_a_second_with_its_reason_and_its_end() {
     let told = TOLD.lock().unwrap();
     let [(line, at)] = told.as_slice() else { panic!("{told:?}") };
     assert!(line.contains(&dead.address) && line.to_lowercase().contains("refused"), "{line}");
-    assert!(line.ends_with("; trying for 3 s more") || line.ends_with("; trying for 2.9 s more"), "{line}");
+    assert!(line.ends_with("; retrying for another 3 s") || line.ends_with("; retrying for another 2.9 s"), "{line}");
     assert!(*at - begin < Duration::from_secs(3), "{:?}", *at - begin);
 }
 
@@ -263,7 +263,12 @@ async fn retries_go_on_until_the_timeout_and_the_most_telling_reason_is_given() 
     let error = client.ask::<u64>("/x", Duration::from_millis(1200)).await.unwrap_err();
     assert!(begin.elapsed() >= Duration::from_millis(1200), "{:?}", begin.elapsed());
     let text = error.to_string();
-    assert!(text.starts_with("no answer within 1.") && text.contains("503 unavailable: because"), "{text}");
+    assert!(
+        text.starts_with("no response from")
+            && text.contains(" within 1.")
+            && text.contains("503 unavailable: because"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -281,7 +286,7 @@ async fn what_a_proxy_answers_is_named_in_one_line_at_once() {
         (401, "Sign in", "401 Unauthorized with the page \"Sign in\""),
         (413, "Too large", "client_max_body_size"),
         (502, "Bad Gateway", "check that a node is running behind the proxy"),
-        (200, "Welcome", "it sent the page \"Welcome\""),
+        (200, "Welcome", "the server sent the page \"Welcome\""),
     ] {
         let asked = Arc::new(AtomicUsize::new(0));
         let (counter, page) = (asked.clone(), page(title));

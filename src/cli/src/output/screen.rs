@@ -1,5 +1,6 @@
 //! What stdout can show: whether a person looks at it, how wide it is, and whether charts and colours work there.
 
+use crate::wrap::wrap_line;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
@@ -86,23 +87,6 @@ impl Screen {
     }
 }
 
-/// Wraps each line of a message at word boundaries. Indented lines, and words that are longer than `width`, stay whole.
-pub fn wrap_words(message: &str, width: usize) -> String {
-    let wrap = |line: &str| if line.starts_with(' ') { line.to_owned() } else { wrap_line(line, width) };
-    message.split('\n').map(wrap).collect::<Vec<_>>().join("\n")
-}
-
-fn wrap_line(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut().filter(|line| line.width() + 1 + word.width() <= width) {
-            Some(line) => line.extend([" ", word]),
-            None => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
-}
-
 fn fitting(letters: impl Iterator<Item = char>, width: usize) -> String {
     let mut used = 0;
     let fits = |letter: &char| {
@@ -164,13 +148,6 @@ mod tests {
         assert_eq!(Screen::plain(80, true).clip("checkout-europe-17", 9), "chec…e-17");
         assert_eq!(Screen::plain(80, false).clip("決済サービス東京", 9), "決済..京");
         assert_eq!(Screen::plain(80, true).clip("a\u{9b}2J", 9), "a?2J");
-    }
-
-    #[test]
-    fn a_message_wraps_between_words_but_a_command_to_paste_does_not() {
-        let message = "cannot open /a/path/that/is/too/long now\n  hourmark send events.ndjson --again";
-        let wrapped = "cannot open\n/a/path/that/is/too/long\nnow\n  hourmark send events.ndjson --again";
-        assert_eq!(wrap_words(message, 20), wrapped);
     }
 
     proptest! {

@@ -1,6 +1,7 @@
 //! The figures of rollups as columns for people: rounded, and ranked by how much they would be missed. Pure.
 
 use super::table::{Cell, Color, Column, NEEDED};
+use crate::percentile::parse_percentile;
 use crate::queries::row::Row;
 use serde_json::value::RawValue;
 
@@ -171,12 +172,6 @@ impl Statistic {
         };
         Cell { text, tone }
     }
-}
-
-/// Converts a percentile such as `p99.9` to its quantile.
-pub fn parse_percentile(name: &str) -> Option<f64> {
-    // Moves the decimal point in the text, because 99.9 / 100 is not the same double as 0.999.
-    format!("{}e-2", name.strip_prefix('p')?).parse().ok()
 }
 
 /// Decimals for response times that stand in one column: three digits of the smallest, unless the largest would get long.

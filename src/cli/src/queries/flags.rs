@@ -2,8 +2,8 @@
 //!
 //! The node interprets their values, so its clock decides what `yesterday` is. Only other spellings of a value are translated here.
 
-use crate::output::statistics::parse_percentile;
 use crate::output::times::Clock;
+use crate::percentile::parse_percentile;
 use crate::process::quoted;
 use cluster::environment::{SystemClock, WallClock};
 use hourmark_model::domain::parse_duration;
