@@ -1,7 +1,7 @@
 //! Hourmark's data model.
 //!
 //! - [`domain`]: apps, event time, hours, rollups, sketches and producers.
-//! - [`format`]: the byte layouts of log entries, batches, checkpoints and stored rollups, and the types that reads return.
+//! - [`format`](mod@format): the byte layouts of log entries, batches, checkpoints and stored rollups, and the types that reads return.
 //! - [`zone`]: time zones.
 //!
 //! Everything here is pure: no I/O, no tasks and no clock, except that [`zone`] reads the machine's time zone database.
