@@ -8,13 +8,13 @@ use std::process::{Child, Command, Stdio};
 const CAUSED_BY_SLOWNESS: [&str; 9] = [
     "has been unreachable for",
     "still waiting",
-    "timed out",
+    "timed out waiting for",
     "stalled",
     "no data was received",
     "cannot commit a change to the cluster metadata",
     "did not finish before shutdown",
     "clock differs",
-    "the aggregator",
+    "the aggregator is not making progress",
 ];
 
 fn is_warning(line: &str) -> bool {

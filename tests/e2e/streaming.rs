@@ -97,7 +97,25 @@ fn the_first_interrupt_stops_a_send_that_is_waiting_for_the_cluster() {
         eventually("the retry notice", || send.told().contains("retrying").then_some(()));
         let (code, told) = send.interrupt();
         assert!(code == Some(1) && told.contains("interrupted") && told.contains("--resume-at 0"), "{told}");
+        assert_eq!(told.contains("lines from 1 on were read but not acknowledged"), input == "-", "{told}");
     }
+}
+
+#[test]
+fn lines_from_a_pipe_outlast_an_outage_when_a_service_manager_stops_the_command() {
+    let mut cluster = single(&[]);
+    cluster.nodes[0].signal("KILL");
+    let mut send = Send::start(&cluster, &["--timeout", "1h"]);
+    send.write(&[HEADER, &rows(0..5)].concat());
+    let pipe = send.0.stdin.take().unwrap();
+    eventually("the retry notice", || send.told().contains("retrying").then_some(()));
+    assert!(Command::new("kill").args(["-TERM", &send.0.id().to_string()]).status().unwrap().success());
+    eventually("the notice of the signal", || send.told().contains("stopping").then_some(()));
+    cluster.nodes[0].start();
+    eventually("the exit", || send.0.try_wait().unwrap());
+    drop(pipe);
+    assert!(send.told().contains("all complete lines that had been read were sent"), "{}", send.told());
+    counted(&cluster.nodes[0], 5);
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn in_a_terminal_a_command_fails_without_retrying_and_suggests_dev() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("events").display().to_string();
     std::fs::write(&file, crate::support::event("a", "2026-03-01T10:15:03Z", "1")).unwrap();
-    let commands: [&[&str]; 8] = [
+    let commands: [&[&str]; 10] = [
         &["top"],
         &["query", "a"],
         &["send", &file],
@@ -27,6 +27,8 @@ fn in_a_terminal_a_command_fails_without_retrying_and_suggests_dev() {
         &["status"],
         &["verify"],
         &["key", "list"],
+        &["bench"],
+        &["bench", "query"],
     ];
     for arguments in commands {
         let (status, printed) = run_in_terminal(without_network(arguments), 80);

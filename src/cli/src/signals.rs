@@ -9,13 +9,14 @@ pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Option<Signal>,
+    has_ctrl_c: bool,
 }
 
 impl Signals {
     /// Creates a receiver. From then on SIGTERM and SIGINT no longer end the process by themselves.
     pub fn new() -> Result<Signals, Failure> {
         let (terminate, interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-        Ok(Signals { terminate, interrupt, hangup: None })
+        Ok(Signals { terminate, interrupt, hangup: None, has_ctrl_c: false })
     }
 
     /// Receives SIGHUP, too, for commands that have something to clean up when their terminal is closed. Under `nohup`,
@@ -29,10 +30,15 @@ impl Signals {
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
+            _ = self.interrupt.recv() => self.has_ctrl_c = true,
             // Both the shell and the kernel may send SIGHUP when a terminal closes, so only the first one counts.
             Some(_) = async { self.hangup.as_mut()?.recv().await } => self.hangup = None,
         }
+    }
+
+    /// Whether [`Signals::next`] has returned for SIGINT, which usually means that a person is waiting.
+    pub fn has_ctrl_c(&self) -> bool {
+        self.has_ctrl_c
     }
 }
 

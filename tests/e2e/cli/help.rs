@@ -53,6 +53,18 @@ async fn the_command_reference_is_the_help() {
 }
 
 #[tokio::test]
+async fn the_long_help_of_start_describes_every_setting() {
+    let help = hourmark_in(&[("COLUMNS", "100")], &["start", "--help"], b"").await.stdout;
+    let words = |text: &str| text.replace('`', "").split_whitespace().collect::<Vec<_>>().join(" ");
+    let help = words(&help);
+    for setting in hourmark::config::SETTINGS {
+        for part in [format!("--{}", setting.name.replace('_', "-")), words(setting.what), setting.variable()] {
+            assert!(help.contains(&part), "{part}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn no_example_wraps_in_80_columns() {
     for ((command, wide), (_, narrow)) in all_help("100").await.iter().zip(&all_help("80").await) {
         let examples = wide.lines().skip_while(|line| !line.starts_with("Example")).skip(1);

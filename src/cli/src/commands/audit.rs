@@ -4,8 +4,10 @@ use crate::cluster_view::NodeNames;
 use crate::connection::{Connection, timeout};
 use crate::failure::Outcome;
 use crate::output;
+use crate::output::times::Clock;
 use crate::output::{Format, Output, Table, json};
 use hourmark_api::AuditResponse;
+use hourmark_model::zone::Zone;
 use std::time::Duration;
 
 /// Show the audit log
@@ -27,6 +29,9 @@ pub struct Arguments {
     /// Number of most recent records to show
     #[arg(long, value_name = "NUMBER", default_value_t = 100)]
     limit: usize,
+    /// Time zone for the table: Europe/Paris or +05:30 [default: UTC]
+    #[arg(long, visible_alias = "timezone", value_name = "ZONE", allow_hyphen_values = true)]
+    tz: Option<Zone>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -43,10 +48,11 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let audit: AuditResponse = client.ask(&path, arguments.timeout).await?;
     let format = arguments.output.format();
     let names = if format == Format::Table { Some(NodeNames::fetch(&client).await) } else { None };
+    let clock = arguments.tz.clone().filter(|_| format == Format::Table).map(|zone| Clock::new(Some(zone)));
     let mut table = Table::new(["time", "who", "from", "node", "what", "outcome"]);
     table.rows.extend(audit.records.iter().cloned().map(|record| {
         vec![
-            record.time,
+            clock.as_ref().map_or(record.time.clone(), |clock| clock.at(&record.time).strftime("%FT%T%:z").to_string()),
             record.who,
             record.from,
             names.as_ref().map_or_else(|| record.node.to_string(), |names| names.name(record.node)),

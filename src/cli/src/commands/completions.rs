@@ -8,13 +8,14 @@ use crate::output;
 #[command(after_help = "\
 Examples:
   # Install completions for Bash
-  hourmark completions bash \\
-      > ~/.local/share/bash-completion/completions/hourmark
+  directory=~/.local/share/bash-completion/completions
+  mkdir -p $directory && hourmark completions bash > $directory/hourmark
 
   # Install completions for Zsh
   hourmark completions zsh > \"${fpath[1]}/_hourmark\"
 
   # Install completions for fish
+  mkdir -p ~/.config/fish/completions
   hourmark completions fish > ~/.config/fish/completions/hourmark.fish")]
 pub struct Arguments {
     /// Shell to generate the script for

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 Examples:
   # Install the man pages for the current user, then read one
   hourmark man ~/.local/share/man/man1
-  man hourmark-start")]
+  man -M ~/.local/share/man hourmark-start")]
 pub struct Arguments {
     /// Output directory, created if it does not exist
     #[arg(value_name = "DIRECTORY")]

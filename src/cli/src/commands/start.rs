@@ -25,12 +25,12 @@ use tokio::io::AsyncReadExt as _;
 #[command(after_help = "\
 Examples:
   # Start the first node of a new cluster
-  hourmark start --data-dir n1
+  hourmark start --data-dir n1 --node-name node-1
 
   # Add two more nodes on the same machine
-  hourmark start --data-dir n2 --join 127.0.0.1:3601 \\
+  hourmark start --data-dir n2 --node-name node-2 --join 127.0.0.1:3601 \\
       --http-addr 127.0.0.1:3610 --cluster-addr 127.0.0.1:3611
-  hourmark start --data-dir n3 --join 127.0.0.1:3601 \\
+  hourmark start --data-dir n3 --node-name node-3 --join 127.0.0.1:3601 \\
       --http-addr 127.0.0.1:3620 --cluster-addr 127.0.0.1:3621
 
 Flags override HOURMARK_* environment variables, which override the --config

@@ -70,7 +70,7 @@ pub struct Measures {
 fn quantiles(list: &str) -> Result<String, Infallible> {
     let quantile = |item: &str| match item.trim() {
         "median" => "0.5".to_owned(),
-        name => parse_percentile(name).map_or_else(|| item.to_owned(), |q| q.to_string()),
+        name => parse_percentile(name).filter(|q| *q <= 1.0).map_or_else(|| item.to_owned(), |q| q.to_string()),
     };
     Ok(list.split(',').map(quantile).collect::<Vec<_>>().join(","))
 }
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn percentiles_become_quantiles_and_everything_else_is_left_to_the_node() {
-        assert_eq!(quantiles("p95,0.5,p99.9,median,soon").unwrap(), "0.95,0.5,0.999,0.5,soon");
+        assert_eq!(quantiles("p95,0.5,p99.9,median,p101").unwrap(), "0.95,0.5,0.999,0.5,p101");
     }
 
     #[test]

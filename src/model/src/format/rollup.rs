@@ -137,7 +137,7 @@ pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Erro
         (count, has_exact) = (count + quarter.count(), has_exact || matches!(quarter.values(), Values::Exact(_)));
     }
     let sketch = (has_exact && count > EXACT_VALUES_MAX as u64).then(|| take_sketch(reader)).transpose()?;
-    Rollup::of_quarters(quarters, sketch).ok_or(reader.invalid("combination of quarters"))
+    Rollup::of_quarters(quarters, sketch).ok_or(reader.invalid("combination of 15-minute windows"))
 }
 
 fn take_whole(reader: &mut Reader<'_>, kind: u8, scale: u8) -> Result<Rollup, Error> {

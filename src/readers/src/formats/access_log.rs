@@ -344,7 +344,7 @@ fn question(entries: &[(Words<'_>, Form)], (words, form): &(Words<'_>, Form), ma
     match &form.value {
         _ if mapping.value.is_some() => None,
         None if form.rivals.is_empty() => Some(format!(
-            "it has no response time field; {add_to_format}, or pass {} with the field's position after the timestamp \
+            "the log has no response time field; {add_to_format}, or pass {} with the field's position after the timestamp \
              (a quoted string counts as one word)",
             option("value", "NUMBER")
         )),
@@ -407,6 +407,11 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(AccessLog
             if matches!(parts[APP], Some(Part::Section)) {
                 // `--app section` selects this part, but the name alone does not explain it.
                 choice.names[APP] = "first path segment".to_owned();
+            }
+            if let Some(Part::Word(number)) = parts[VALUE]
+                && choice.names[VALUE] == word_at(number, None).0
+            {
+                choice.names[VALUE] = format!("field {number} after the timestamp");
             }
             let is_unit_guessed = mapping.unit.is_none() && choice.unit.is_some();
             Ok((AccessLog { parts, spelling, words: words.words.len(), is_unit_guessed }, choice))

@@ -58,7 +58,7 @@ async fn run_events(arguments: &Arguments) -> Outcome {
                 .await?
         }
         None => {
-            let cluster = Cluster::running(&arguments.connection)?;
+            let cluster = Cluster::running(&arguments.connection).await?;
             ingest::run(arguments, &cluster, load, run).await?
         }
     };

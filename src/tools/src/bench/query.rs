@@ -131,7 +131,7 @@ struct AppsPage {
 pub async fn run(arguments: &Arguments) -> Outcome {
     let report = match arguments.spawn.spawn {
         Some(nodes) => arguments.spawn.with(nodes, |cluster| arguments.fill_and_query(cluster)).await?,
-        None => arguments.query(&Cluster::running(&arguments.connection)?).await?,
+        None => arguments.query(&Cluster::running(&arguments.connection).await?).await?,
     };
     output::print(&report.text(arguments.output.format()))
 }

@@ -1,10 +1,15 @@
 //! Starts a cluster for a benchmark: separate processes on this machine, which end with it.
 
+use hourmark_cli::cluster_view;
 use hourmark_cli::commands::dev::{Directory, Event, Fleet, Plan};
 use hourmark_cli::connection::Connection;
 use hourmark_cli::failure::{Exit, Failure};
 use hourmark_client::{Client, Credentials, Error};
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// How long to wait for the first response of a running cluster.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How to start it.
 #[derive(Debug, Clone, clap::Args)]
@@ -38,8 +43,14 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The one that the flags name.
-    pub fn running(connection: &Connection) -> Result<Cluster, Failure> {
+    /// The cluster that the flags name. Fails like any other command if no node responds.
+    pub async fn running(connection: &Connection) -> Result<Cluster, Failure> {
+        // Any response will do: a key for the benchmark may not be allowed to read this.
+        if let Err(error @ Error::Unavailable { .. }) =
+            cluster_view::fetch(&connection.client()?, CONNECT_TIMEOUT).await
+        {
+            return Err(error.into());
+        }
         Ok(Cluster {
             servers: connection.servers().to_vec(),
             credentials: connection.credentials()?,

@@ -213,10 +213,10 @@ async fn relay(name: String, stderr: ChildStderr, ready: watch::Sender<bool>) {
     let mut lines = BufReader::new(stderr).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
+        tell_verbatim(format_args!("{name} | {line}"));
         if line.starts_with("ready ") {
             ready.send_replace(true);
         }
-        tell_verbatim(format_args!("{name} | {line}"));
     }
 }
 

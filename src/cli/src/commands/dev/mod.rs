@@ -22,6 +22,9 @@ use std::time::Duration;
 /// How often to look whether nodes still run that the user started again by hand.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long to wait after a node has exited, so that nodes that were killed together are not counted as running.
+const EXIT_SETTLE: Duration = Duration::from_millis(200);
+
 /// Run a local cluster to try Hourmark
 ///
 /// Starts each node as a separate process, waits until the cluster is ready, and prints the addresses and some commands to try.
@@ -104,7 +107,10 @@ async fn live(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outco
         };
         let dead = match event {
             Some(Event::Signal) => return Ok(()),
-            Some(Event::Death(dead)) => Some(fleet.remove(dead)),
+            Some(Event::Death(dead)) => {
+                tokio::time::sleep(EXIT_SETTLE).await;
+                Some(fleet.remove(dead))
+            }
             None => None,
         };
         let left = fleet.present(plans).await;

@@ -13,6 +13,9 @@ use clap::ArgGroup;
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse};
 use hourmark_client::{Client, Method, encode, join_tokens};
+use hourmark_model::zone::Zone;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use std::path::PathBuf;
 
 /// Apps that are listed before the question.
@@ -61,7 +64,7 @@ pub struct Arguments {
     /// `hourmark send` prints this number [default: all events in the file]
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["app", "prefix", "all", "force"])]
     events: Option<u64>,
-    /// Start of the time range, inclusive: 2026-11-22, 2026-11-22T20 (both UTC) or RFC 3339 [default: no limit]
+    /// Start of the time range, inclusive: 2026-11-22, 2026-11-22T20 (both UTC, or in --timezone) or RFC 3339 [default: no limit]
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
     /// End of the time range, exclusive [default: no limit]
@@ -107,11 +110,22 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     Ok(())
 }
 
+/// Converts a time without an offset from `zone` to UTC. The node validates all other values.
+fn in_utc(time: &str, zone: Option<&Zone>) -> Result<String, Failure> {
+    let local = time.parse::<DateTime>().ok().filter(|_| time.parse::<Timestamp>().is_err());
+    let Some((local, zone)) = local.zip(zone) else { return Ok(time.to_owned()) };
+    // Erasing cannot be undone, so a time that the clocks skip or repeat is not guessed.
+    let utc = zone.rules.to_ambiguous_timestamp(local).unambiguous().map_err(|_| {
+        Failure::new(Exit::Usage, format!("{time} is skipped or repeated in {zone}; give the time in UTC"))
+    })?;
+    Ok(utc.to_string())
+}
+
 fn not_the_files(file: u64, found: u64) -> String {
     format!(
         "nothing was erased: expected {file} events from the file, but the same apps and hours contain {found}\n\
-         If only some of the file's events were accepted, pass their number with --events. Otherwise, the file was \
-         counted twice, or other clients sent events for these apps and hours. Their events cannot be separated from \
+         If only some of the file's events were accepted, or some were erased earlier, pass the remaining number with \
+         --events. Otherwise, the file was counted twice, or other clients sent events for these apps and hours. Their events cannot be separated from \
          the file's. To erase all {found} events, add --force."
     )
 }
@@ -123,20 +137,21 @@ impl Arguments {
             let hours = FileHours::read(path, &self.fields)?;
             return Ok((hours.requests().into_iter().map(Request::Ranges).collect(), Some(hours.events)));
         }
-        if !self.fields.flags().is_empty() {
-            let hint = "For --from and --to, give local times with their offset: 2026-11-22T21:00:00+01:00";
-            let hint = self.fields.mapping().timezone.map(|_| format!("\n{hint}")).unwrap_or_default();
-            let flags = self.fields.flags();
+        let mut fields = self.fields.clone();
+        let zone = fields.timezone.take();
+        if !fields.flags().is_empty() {
             return Err(Failure::new(
                 Exit::Usage,
-                format!("{} can only be used with --file{hint}", flags.trim_start()),
+                format!("{} can only be used with --file", fields.flags().trim_start()),
             ));
         }
+        let from = self.from.as_deref().map(|time| in_utc(time, zone.as_ref())).transpose()?;
+        let to = self.to.as_deref().map(|time| in_utc(time, zone.as_ref())).transpose()?;
         if let Some(app_id) = self.app.clone() {
-            let ranges = vec![AppRange { app_id, from: self.from.clone(), to: self.to.clone() }];
+            let ranges = vec![AppRange { app_id, from, to }];
             return Ok((vec![Request::Ranges(EraseRequest { ranges })], None));
         }
-        let given = [("prefix", &self.prefix), ("from", &self.from), ("to", &self.to)].into_iter();
+        let given = [("prefix", &self.prefix), ("from", &from), ("to", &to)].into_iter();
         let given: String =
             given.filter_map(|(name, value)| Some(format!("&{name}={}", encode(value.as_ref()?)))).collect();
         Ok((vec![Request::Apps(format!("all={}{given}", self.all))], None))
@@ -199,4 +214,26 @@ async fn send(
     all.pending_nodes.sort_unstable();
     all.pending_nodes.dedup();
     Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_local_time_is_converted_unless_it_is_ambiguous() {
+        let paris: Zone = "Europe/Paris".parse().unwrap();
+        for (time, utc) in [
+            ("2026-11-22", "2026-11-21T23:00:00Z"),
+            ("2026-07-01T20", "2026-07-01T18:00:00Z"),
+            ("2026-07-01T20:00:00+09:00", "2026-07-01T20:00:00+09:00"),
+            ("2026-07-01T20:00:00Z", "2026-07-01T20:00:00Z"),
+        ] {
+            assert_eq!(in_utc(time, Some(&paris)).unwrap(), utc);
+            assert_eq!(in_utc(time, None).unwrap(), time);
+        }
+        for time in ["2026-10-25T02", "2026-03-29T02"] {
+            assert_eq!(in_utc(time, Some(&paris)).unwrap_err().exit, Exit::Usage);
+        }
+    }
 }

@@ -26,7 +26,7 @@ pub struct Fields {
     unit: Option<Unit>,
     /// Time zone of timestamps that have none: UTC, +01:00, Europe/Berlin
     #[arg(long, visible_alias = "tz", value_name = "ZONE", allow_hyphen_values = true)]
-    timezone: Option<Zone>,
+    pub timezone: Option<Zone>,
     /// Order of day and month in dates such as 01/02/2026, if it cannot be detected: dmy or mdy
     #[arg(long, value_name = "ORDER")]
     date_order: Option<DateOrder>,

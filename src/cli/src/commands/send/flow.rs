@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
 use hourmark_readers::Layout;
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -22,12 +23,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// What a rejected sequence number means if the producer is derived from the file's content.
-const SENT_BEFORE: &str = "was sent before, at least in part, with other options. Nothing was counted twice.\n\
-    To finish a failed run, use the same --format, --body-bytes and field flags as before. To import the file differently, \
-    undo the earlier import with `hourmark erase --file`, then add --again.";
+const SENT_BEFORE: &str = "was sent before with other options, and was not counted again.\n\
+    If you have erased that import (`hourmark erase --file`), add --again. If that import failed midway, repeat it with the same \
+    --format, --body-bytes and field flags.";
 
 /// How long an interrupted run waits for responses if its input can be read again. They only make the totals more complete.
-const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
+const FILE_GRACE: Duration = Duration::from_secs(2);
+
+/// How long lines from a pipe are retried after Ctrl-C. This is longer than a leader election.
+const PIPE_GRACE: Duration = Duration::from_secs(5);
 
 /// Why an input was not sent completely.
 pub enum Abort {
@@ -57,10 +61,6 @@ struct Done {
     result: Result<Receipt, Error>,
 }
 
-fn interrupted() -> Abort {
-    Failure::new(Exit::Failed, "interrupted").into()
-}
-
 /// Sends a whole input.
 pub struct Flow<'a> {
     pub sender: &'a Sender<'a>,
@@ -68,7 +68,7 @@ pub struct Flow<'a> {
     pub name: &'a str,
     /// Whether the producer comes from the file's content.
     pub is_of_content: bool,
-    /// Stops a live input. All that is read of it by then is sent, because it cannot be read again.
+    /// Stops a live input. The lines that were read by then are still sent, because they cannot be read again.
     pub stop: Option<Stop>,
 }
 
@@ -84,6 +84,8 @@ impl Flow<'_> {
         let Input { lines, plan, position, .. } = input;
         let mut failure: Option<Abort> = None;
         let mut in_flight = FuturesUnordered::new();
+        // The first line of each request in flight.
+        let mut pending = BTreeSet::new();
         let mut next_piece = 0;
         let mut idle = Some(Chunker::new(lines, self.arguments.body_bytes).cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
@@ -100,6 +102,8 @@ impl Flow<'_> {
             if reading.is_none() && in_flight.is_empty() {
                 break;
             }
+            // Lines from a pipe cannot be read again. When a service manager stops the command, they are retried until `--timeout`.
+            let may_give_up = is_interrupted && (self.stop.is_none() || signals.has_ctrl_c());
             tokio::select! {
                 (chunker, piece) = async { reading.as_mut().expect("checked by the branch").await }, if reading.is_some() => {
                     reading = None;
@@ -110,6 +114,7 @@ impl Flow<'_> {
                                 if in_flight.is_empty() {
                                     self.sender.progressed_at.set(Instant::now());
                                 }
+                                pending.insert(body.first_line);
                                 in_flight.push(self.send(number, body, &plan.layout, position.load(Ordering::Relaxed)));
                             }
                             idle = Some(chunker);
@@ -120,24 +125,25 @@ impl Flow<'_> {
                     }
                 }
                 Some(done) = in_flight.next() => {
+                    pending.remove(&done.body.first_line);
                     if let Err(failed) = self.end(done, ledger, report) {
                         failure.get_or_insert(failed);
                     }
                 }
                 () = signals.next() => {
                     if is_interrupted || failure.is_some() {
-                        return Err(failure.unwrap_or_else(interrupted));
+                        return Err(failure.unwrap_or_else(|| self.interrupted(&pending)));
                     }
                     is_interrupted = true;
                     match &self.stop {
                         Some(stop) => stop.set(),
-                        None => failure = Some(interrupted()),
+                        None => failure = Some(self.interrupted(&pending)),
                     }
                     if !in_flight.is_empty() {
-                        report.say("stopping after the requests in flight; press Ctrl-C again to stop immediately");
+                        report.say("stopping; press Ctrl-C again to quit without waiting for the requests in flight");
                     }
                 }
-                () = &mut grace, if is_interrupted => return Err(failure.unwrap_or_else(interrupted)),
+                () = &mut grace, if may_give_up => return Err(failure.unwrap_or_else(|| self.interrupted(&pending))),
             }
             if failure.is_some() {
                 reading = None;
@@ -156,13 +162,21 @@ impl Flow<'_> {
 
     /// Completes when an interrupted run should stop waiting for responses. The time starts when this is first polled.
     async fn grace(&self) {
-        let failing = self.sender.client.retrying();
         if self.stop.is_some() {
-            // Lines from a pipe cannot be read again, so they are given up only if the cluster does not accept them.
-            failing.await;
+            tokio::time::sleep(PIPE_GRACE).await;
+            self.sender.client.retrying().await;
         } else {
-            let _ = tokio::time::timeout(INTERRUPT_GRACE, failing).await;
+            let _ = tokio::time::timeout(FILE_GRACE, self.sender.client.retrying()).await;
         }
+    }
+
+    /// The failure of a run that stops without waiting for the requests that start at the lines in `pending`.
+    fn interrupted(&self, pending: &BTreeSet<u64>) -> Abort {
+        let message = match pending.first().filter(|_| self.stop.is_some()) {
+            Some(line) => format!("interrupted; lines from {line} on were read but not acknowledged, and may be lost"),
+            None => "interrupted".to_owned(),
+        };
+        Failure::new(Exit::Failed, message).into()
     }
 
     /// The first events of a file go alone. If the file was sent before in other bodies, they are refused before any other can count.

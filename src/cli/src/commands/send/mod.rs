@@ -192,9 +192,11 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         if failure.is_some() {
             let others =
                 paths[number..].iter().map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ");
-            run.advice.extend((!others.is_empty()).then(|| {
-                format!("These files were not sent. Send them in a separate run, without any resume flags:\n  {others}")
-            }));
+            run.advice.extend(
+                (!others.is_empty()).then(|| {
+                    format!("The remaining files were not sent. Send them with a separate command:\n  {others}")
+                }),
+            );
             break;
         }
     }
