@@ -32,16 +32,19 @@ impl QuarterHour {
     }
 
     /// The one that a time falls into.
+    #[inline]
     pub fn at(time: EventTime) -> QuarterHour {
         QuarterHour(u32::try_from(time.0 / MS_PER_QUARTER).unwrap_or(u32::MAX))
     }
 
     /// Its hour.
+    #[inline]
     pub fn hour(self) -> Hour {
         Hour(self.0 / QUARTERS as u32)
     }
 
     /// Which one of its hour it is, from 0.
+    #[inline]
     pub fn place(self) -> u8 {
         (self.0 % QUARTERS as u32) as u8
     }

@@ -191,6 +191,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next varint as a size or count.
+    #[inline]
     pub fn length(&mut self) -> Result<usize, Error> {
         usize::try_from(self.varint()?).map_err(|_| self.invalid("length"))
     }
@@ -202,6 +203,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next text, whose length comes first (varint).
+    #[inline]
     pub fn text(&mut self) -> Result<&'a str, Error> {
         let bytes = self.bytes()?;
         std::str::from_utf8(bytes).map_err(|_| self.invalid("text"))

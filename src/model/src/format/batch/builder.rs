@@ -42,7 +42,8 @@ impl BatchBuilder {
 
     /// Adds an event of an app that already has events here; false, with nothing added, if it has none. Needs no check of the app
     /// id.
-    #[inline]
+    // With a plain hint, the parser's loop in another crate pays for a call per event.
+    #[inline(always)]
     pub fn add_known(&mut self, app_id: &[u8], time: EventTime, value: ResponseTime) -> bool {
         let found = self.names.find(app_id);
         if let Some(app) = found {

@@ -36,6 +36,7 @@ impl Names {
     }
 
     /// The name with this number.
+    #[inline]
     pub fn name(&self, number: u32) -> &[u8] {
         let Name { start, length, .. } = self.names[number as usize];
         &self.bytes[start as usize..(start + length) as usize]
