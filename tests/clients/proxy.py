@@ -111,7 +111,7 @@ def command_line() -> None:
     assert len(answer("status")["nodes"]) == 1
     for done, code, words in (
         (hourmark("query a/b", ca=None), 4, "not signed by a trusted CA"),
-        (hourmark("query a/b", ca="users"), 2, "no certificate in PEM"),
+        (hourmark("query a/b", ca="users"), 2, "no PEM certificate"),
         (hourmark("query a/b", PROXY.replace("localhost", "127.0.0.1")), 4, "for another host name"),
         (hourmark("query a/b", PROXY.replace("https", "http")), 1, "plain HTTP request was sent to HTTPS port"),
         (hourmark("query a/b", f"http://localhost:{PLAIN}/hourmark"), 4, f'redirects (301 Moved Permanently) to "{PROXY}/v1/hours"'),
