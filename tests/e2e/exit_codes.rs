@@ -1,6 +1,6 @@
 //! Exit codes and messages of the command line with real nodes.
 
-use crate::support::{binary, event, hourmark, reserve_address, single};
+use crate::support::{binary, event, eventually, hourmark, reserve_address, single};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 
@@ -101,7 +101,7 @@ fn exit_codes_tell_what_happened() {
     assert_eq!(run(&["send", &path("bad", &(good + "{broken\n"))]), Some(1));
     assert_eq!(run(&["query", "checkout"]), Some(0));
     assert_eq!(run(&["query", "nobody"]), Some(3));
-    assert_eq!(run(&["status"]), Some(0));
+    eventually("a leader for every partition", || (run(&["status"]) == Some(0)).then_some(()));
     assert_eq!(run(&["query"]), Some(2));
     assert_eq!(run(&["query", "checkout", "--timeout", "10000000000000000000"]), Some(2));
     assert_eq!(run(&["send", "--producer", "a\nb", &path("good", "")]), Some(2));

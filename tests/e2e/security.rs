@@ -72,7 +72,8 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     is_one_line(foreign.run(node, &["status"]), "not signed by a trusted CA");
 
     Certs::make(certs.0.as_ref(), &["n1=", "--expires", "0"]);
-    let expired = eventually("the expired certificate", || certs.run(node, &["status"]).err());
+    let is_about_tls = |message: &String| message.contains("certificate");
+    let expired = eventually("the expired certificate", || certs.run(node, &["status"]).err().filter(is_about_tls));
     is_one_line(Err(expired), "the server's certificate has expired");
     is_one_line(outcome(&["certs", "--dir", &certs.0, "n1"]), "renewing it without hosts could lock out clients");
     Certs::make(certs.0.as_ref(), &["n1="]);
@@ -86,7 +87,7 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     node.http = node.http.replace("0.0.0.0", "127.0.0.1");
     is_one_line(certs.run(node, &["status"]), "pass one with --cert");
     is_one_line(certs.run(node, &["status", "--cert", &foreign.file("me.pem")]), "the server does not trust the CA");
-    let status = certs.run(node, &["status", "--cert", &certs.file("me.pem")]).unwrap();
+    let status = eventually("leaders", || certs.run(node, &["status", "--cert", &certs.file("me.pem")]).ok());
     assert!(
         status.contains("anyone who can reach 0.0.0.0") && node.told().contains("anyone who can reach 0.0.0.0"),
         "{status}"
@@ -164,7 +165,7 @@ fn nodes_with_certificates_create_a_cluster_together_at_the_addresses_they_adver
         node.launch();
     }
     certs.wait_encrypted(&nodes[0], 3);
-    let status = certs.run(&nodes[1], &["status"]).unwrap();
+    let status = eventually("leaders", || certs.run(&nodes[1], &["status"]).ok());
     assert!(status.contains("\"localhost:") && !status.contains("0.0.0.0"), "{status}");
 
     // It has lost its settings together with its directory.

@@ -151,7 +151,8 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Starts it and waits until it reports that it serves.
+    /// Starts it and waits until it reports that it serves. Partitions may have no leader yet: writes and queries wait for one, but
+    /// `hourmark status` and `/readyz` fail.
     pub fn start(&mut self) {
         let offset = self.launch();
         eventually("the ready line", || {
