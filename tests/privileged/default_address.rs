@@ -27,7 +27,7 @@ fn in_a_terminal_a_command_fails_without_retrying_and_suggests_dev() {
         &["status"],
         &["verify"],
         &["key", "list"],
-        &["bench"],
+        &["bench", "--events", "1k"],
         &["bench", "query"],
     ];
     for arguments in commands {
