@@ -34,7 +34,9 @@ fn in_a_terminal_a_command_fails_without_retrying_and_suggests_dev() {
         let (status, printed) = run_in_terminal(without_network(arguments), 80);
         assert_eq!(status.code(), Some(4), "{arguments:?}: {printed}");
         assert!(printed.contains("`hourmark dev`") && !printed.contains("retrying"), "{arguments:?}: {printed}");
-        assert!(printed.lines().all(|line| line.len() <= 80), "{arguments:?}: {printed}");
+        // A progress bar may precede the error.
+        let (_, error) = printed.split_once("hourmark: ").unwrap();
+        assert!(format!("hourmark: {error}").lines().all(|line| line.len() <= 80), "{arguments:?}: {printed}");
     }
 }
 
