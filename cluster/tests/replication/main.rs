@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use support::{
-    Counts, HANG_GUARD, Node, Place, agree, append, deadline, eventual_leader, eventual_rejection, eventually,
-    fully_replicated, start_replicated, three_places,
+    Counts, HANG_GUARD, Node, Place, agree, append, deadline, eventual_leader, eventually, fully_replicated,
+    start_replicated, three_places,
 };
 
 fn three_nodes() -> (Vec<Place>, Vec<Node>) {
@@ -379,7 +379,7 @@ fn nothing_acknowledged_is_lost_while_a_cluster_grows_under_load() {
 
 #[test]
 fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
-    let (mut places, mut nodes) = three_nodes();
+    let (places, mut nodes) = three_nodes();
     (0..60).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     let fourth = Place::new(&[&places[1]]);
     nodes.push(fourth.start());
@@ -398,9 +398,7 @@ fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
     agree(&nodes.iter().collect::<Vec<_>>());
     let total: usize = (0..6).map(|partition| nodes[1].toy(partition).state().numbers.len()).sum();
     assert_eq!(total, 180);
-    // The first node may have been killed before it saved its removal. Then it learns of that from a member.
-    places[0].join = vec![places[1].address.clone()];
-    let refused = eventual_rejection(&places[0]);
+    let refused = places[0].try_start().map(|_| ()).unwrap_err();
     assert!(matches!(refused, Error::Left { node, .. } if node == first), "{refused:?}");
 }
 
@@ -434,7 +432,7 @@ fn a_directory_of_another_cluster_does_not_join() {
     let others = other.start();
     mine.start().kill();
     mine.join = vec![other.address.clone()];
-    let refused = eventual_rejection(&mine);
+    let refused = mine.try_start().map(|_| ()).unwrap_err();
     assert!(
         matches!(&refused, Error::OtherCluster { other, .. } if *other == others.cluster.cluster_id()),
         "{refused}"
