@@ -20,12 +20,8 @@ use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-
-/// How long a node that shuts down waits for others to take over what it leads.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// This node. Cheap to clone; all clones are the same.
 #[derive(Clone)]
@@ -277,7 +273,7 @@ impl Cluster {
     /// connections. What was acknowledged stays, and nothing uses the state machines any more.
     pub async fn shutdown(&self) {
         let replicas = self.node.replicas();
-        let deadline = Instant::now() + HAND_OVER_TIMEOUT;
+        let deadline = Instant::now() + self.node.config().stall_timeout;
         for replica in &replicas {
             self.start_hand_over(replica).await;
         }
@@ -348,6 +344,7 @@ mod tests {
     use cluster_base::StateMachine;
     use futures::FutureExt;
     use std::io;
+    use std::time::Duration;
 
     /// A product whose partitions stay empty, so that any state machine will do.
     struct Idle(Environment);

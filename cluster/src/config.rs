@@ -75,8 +75,8 @@ pub struct Config {
     /// to 1.6 s, and within 3 s also where candidates collide once. With less, a stalled disk or a busy machine would count as a
     /// failure.
     pub election_timeout_max: Duration,
-    /// How long a request to another node may stay without an answer before the connection counts as dead. Default 3 s:
-    /// far above a slow fsync of a full window of appends.
+    /// How long a request to another node may stay without an answer before the connection counts as dead, and how long a
+    /// node that shuts down waits for its successors. Default 3 s: far above a slow fsync of a full window of appends.
     pub stall_timeout: Duration,
     /// How often nodes report to each other what they lead, and how often the controller checks whether something has to change.
     /// Default 500 ms.
@@ -151,6 +151,12 @@ impl Default for Config {
 }
 
 impl Config {
+    /// How long a starting node waits for one member's response. It is shorter than `stall_timeout`, because every restart waits
+    /// this long for a member that is cut off.
+    pub(crate) fn startup_response_timeout(&self) -> Duration {
+        self.stall_timeout / 3
+    }
+
     /// Checks every limit; the message names the setting and what is allowed.
     pub fn validate(&self) -> Result<(), String> {
         // Operators cannot set `stall_timeout`, so the message gives its value instead of its name.

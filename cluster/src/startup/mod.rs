@@ -31,9 +31,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// How long a restarted node waits for each member that it asks whether they belong together.
-const SAME_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// Time between log lines of a node that waits.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -276,7 +273,7 @@ async fn check_same_cluster(
 ) -> Result<(), Error> {
     for address in config.join.iter().filter(|address| **address != node.cluster) {
         let announce = JoinRequest::Announce { cluster: own, id, node: node.clone() };
-        match join::ask(environment, gate, address, &announce, SAME_CLUSTER_TIMEOUT).await {
+        match join::ask(environment, gate, address, &announce, config.startup_response_timeout()).await {
             // It belongs to no cluster yet.
             Ok((_, JoinResponse::New(_))) => {}
             Ok((other, _)) if other.cluster != own => {

@@ -17,9 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long each node may take to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// Time between two rounds of questions.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
@@ -137,7 +134,8 @@ impl Responses {
     async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &JoinRequest) -> Result<bool, Error> {
         let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
         let (environment, gate) = (node.environment(), node.transport().gate());
-        let answers = addresses.iter().map(|address| join::ask(environment, gate, address, question, ANSWER_TIMEOUT));
+        let timeout = node.config().startup_response_timeout();
+        let answers = addresses.iter().map(|address| join::ask(environment, gate, address, question, timeout));
         let mut is_refused = false;
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
             match answer {

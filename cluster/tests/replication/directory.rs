@@ -4,10 +4,6 @@ use super::support::{Node, Place, fully_replicated};
 use cluster::Error;
 use std::sync::atomic::Ordering;
 
-fn refusal(place: &Place) -> Error {
-    place.try_start().map(|_| ()).unwrap_err()
-}
-
 #[test]
 fn a_nodes_data_without_its_identity_neither_founds_nor_joins() {
     let (mut place, other) = (Place::new(&[]), Place::new(&[]));
@@ -20,7 +16,7 @@ fn a_nodes_data_without_its_identity_neither_founds_nor_joins() {
     for held in ["log/", "toys/", "metadata"] {
         for join in [Vec::new(), vec![other.address.clone()]] {
             place.join = join;
-            assert!(matches!(refusal(&place), Error::IdentityMissing { held: named } if named == held), "{held}");
+            assert!(matches!(place.start_error(), Error::IdentityMissing { held: named } if named == held), "{held}");
             assert!(!place.path().join("identity").exists());
         }
         let path = place.path().join(held);
@@ -42,7 +38,7 @@ fn an_identity_that_does_not_belong_to_the_rest_is_refused() {
     let own = std::fs::read(second.path().join("identity")).unwrap();
     for foreign in [&first, &other] {
         std::fs::copy(foreign.path().join("identity"), second.path().join("identity")).unwrap();
-        let error = refusal(&second);
+        let error = second.start_error();
         assert!(matches!(error, Error::Mixed { .. }), "{error}");
     }
     std::fs::write(second.path().join("identity"), own).unwrap();
@@ -59,7 +55,7 @@ fn a_damaged_identity_says_what_to_do() {
     flipped[21] ^= 1;
     for (bytes, what) in [(&whole[..7], "too short"), (&flipped[..], "corrupt"), (&[][..], "too short")] {
         std::fs::write(&path, bytes).unwrap();
-        let error = refusal(&place);
+        let error = place.start_error();
         assert!(matches!(error, Error::IdentityDamaged(_)), "{error}");
         let text = error.to_string();
         assert!(text.contains(what) && text.contains("restore the file") && text.contains("--join"), "{text}");
@@ -103,11 +99,11 @@ fn a_node_whose_log_is_gone_must_not_go_on() {
     std::fs::remove_dir_all(place.path().join("log")).unwrap();
     // The same when it is started again, in the directory that the first try has left.
     for _ in 0..2 {
-        let error = refusal(&place);
+        let error = place.start_error();
         assert!(matches!(error, Error::LogLost), "{error}");
     }
     std::fs::remove_file(place.path().join("metadata")).unwrap();
-    let error = refusal(&place);
+    let error = place.start_error();
     assert!(matches!(error, Error::LogLost), "who founded a cluster had a log: {error}");
 }
 
@@ -119,7 +115,7 @@ fn a_node_that_joined_and_kept_its_identity_alone_must_not_go_on() {
     second.start().shut_down();
     std::fs::remove_dir_all(second.path().join("log")).unwrap();
     std::fs::remove_file(second.path().join("metadata")).unwrap();
-    let error = refusal(&second);
+    let error = second.start_error();
     assert!(matches!(error, Error::LogLost), "it had a log with its votes: {error}");
 }
 
@@ -127,6 +123,6 @@ fn a_node_that_joined_and_kept_its_identity_alone_must_not_go_on() {
 fn a_node_that_others_cannot_reach_does_not_enter_their_cluster() {
     let mut place = Place::new(&[]);
     place.join = vec!["10.0.0.1:3601".to_owned()];
-    let error = refusal(&place);
+    let error = place.start_error();
     assert!(matches!(error, Error::Config(_)) && error.to_string().contains("10.0.0.1:3601 can reach"), "{error}");
 }

@@ -1,9 +1,10 @@
 //! A node that runs twice, or comes back with an older copy of its directory.
 
-use crate::support::{Node, Place, agree, fully_replicated};
+use crate::support::{Node, Place, agree, eventually, fully_replicated};
 use crate::three_nodes;
 use bytes::Bytes;
-use cluster::{AppendError, Error, PartitionId};
+use cluster::{AppendError, Error, NodeId, PartitionId};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -22,8 +23,10 @@ pub fn copy(from: &Path, to: &Path) {
 }
 
 fn refusal(place: &Place) -> String {
-    let Err(Error::Stale(reason)) = place.try_start().map(|_| ()) else { panic!("the node must not start") };
-    reason
+    match place.start_error() {
+        Error::Stale(reason) => reason,
+        other => panic!("the node must be rejected as stale: {other}"),
+    }
 }
 
 fn try_append(node: &Node, within: Duration) -> Result<(), AppendError> {
@@ -32,15 +35,28 @@ fn try_append(node: &Node, within: Duration) -> Result<(), AppendError> {
     node.block_on(node.cluster.append(PartitionId(0), payload, deadline)).map(drop)
 }
 
-/// Appends for several report intervals, so that others know of entries after those that a copy has. Returns the last number.
-pub fn append_until_reported(node: &Node) -> usize {
-    // Counting appends instead of measuring time stretches the period on a slow machine, where reports are late too.
-    const LAST: usize = 50;
-    for number in 2..=LAST {
-        node.append(0, number as u64).unwrap();
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    LAST
+/// Appends until the node at `observer` has recorded that the log of `reporter` is longer than it was at the call, and therefore
+/// longer than in any earlier copy. Returns the last number.
+pub fn append_until_reported(node: &Node, observer: &Place, reporter: NodeId) -> usize {
+    let mut number = 1;
+    // The first new value may come from a report that was sent before the call.
+    let mut recorded = BTreeSet::from([recorded_log(observer, reporter)]);
+    eventually("the longer log is recorded", || {
+        number += 1;
+        node.append(0, number).unwrap();
+        recorded.insert(recorded_log(observer, reporter));
+        if recorded.len() > 2 { Ok(()) } else { Err(recorded.clone()) }
+    });
+    number as usize
+}
+
+/// Reads from a node's `incarnations` file how long the log of another node was at its last report.
+fn recorded_log(observer: &Place, reporter: NodeId) -> Option<u64> {
+    const HEADER_BYTES: usize = 20;
+    type Content = (Option<u64>, Vec<(NodeId, (u64, u64), u64)>);
+    let bytes = std::fs::read(observer.path().join("incarnations")).unwrap();
+    let (_birth, nodes): Content = postcard::from_bytes(&bytes[HEADER_BYTES..]).unwrap();
+    nodes.into_iter().find(|(node, ..)| *node == reporter).map(|(.., log)| log)
 }
 
 #[test]
@@ -97,7 +113,7 @@ fn a_backup_of_a_running_node_that_is_copied_over_its_files_takes_nothing_back()
     nodes[0].append(0, 1).unwrap();
     let backup = tempfile::tempdir().unwrap();
     copy(places[2].path(), backup.path());
-    let acked = append_until_reported(&nodes[0]);
+    let acked = append_until_reported(&nodes[0], &places[0], nodes[1].cluster.node_id());
     nodes.into_iter().for_each(Node::shut_down);
     copy(backup.path(), places[2].path());
 
@@ -161,7 +177,7 @@ fn a_node_that_was_away_while_the_others_were_restored_stops_and_they_go_on() {
         copy(places[index].path(), backup.path());
         backup
     });
-    append_until_reported(&nodes[0]);
+    append_until_reported(&nodes[0], &places[2], nodes[0].cluster.node_id());
     agree(&nodes.iter().collect::<Vec<_>>());
     nodes.into_iter().for_each(Node::shut_down);
     for (place, backup) in places.iter_mut().zip(&backups) {

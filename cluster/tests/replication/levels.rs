@@ -25,7 +25,7 @@ fn the_level_rises_with_the_last_node_and_keeps_older_ones_out() {
 
     let mut newcomer = Place::new(&[&places[0]]);
     newcomer.configure = |config| config.build.feature_level = 2;
-    let refusal = newcomer.try_start().map(drop).unwrap_err().to_string();
+    let refusal = newcomer.start_error().to_string();
     assert!(refusal.contains("too old"), "{refusal}");
 
     let change = |base, settings: &'static str| {
@@ -36,6 +36,6 @@ fn the_level_rises_with_the_last_node_and_keeps_older_ones_out() {
 
     nodes.pop().unwrap().shut_down();
     places[2].configure = |config| config.build.feature_level = 2;
-    let refusal = places[2].try_start().map(drop).unwrap_err().to_string();
+    let refusal = places[2].start_error().to_string();
     assert!(refusal.contains("too old"), "{refusal}");
 }

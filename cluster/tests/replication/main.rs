@@ -156,16 +156,29 @@ fn an_append_that_may_have_arrived_is_repeated_until_it_has() {
     nodes[0].append(0, 1).unwrap();
     let leading = eventual_leader(&nodes, 0);
     let leader = nodes.remove(leading);
-    nodes.into_iter().for_each(Node::kill);
+    // Appending starts before the kills: a leader that has already noticed them would propose nothing.
     let cluster = leader.cluster.clone();
-    let appended = leader.spawn(async move { append(&cluster, 0, 2).await });
+    let (report_append, has_appended) = std::sync::mpsc::channel();
+    let appended = leader.spawn(async move {
+        let mut number = 1;
+        loop {
+            number += 1;
+            append(&cluster, 0, number).await.unwrap();
+            report_append.send(()).unwrap();
+            if cluster.append_retries() > 0 {
+                return number;
+            }
+        }
+    });
+    has_appended.recv().unwrap();
+    nodes.into_iter().for_each(Node::kill);
     eventually("the entry is appended again", || match leader.cluster.append_retries() {
         0 => Err("not yet"),
         _ => Ok(()),
     });
     let _others: Vec<Node> = (0..3).filter(|place| *place != leading).map(|place| places[place].start()).collect();
-    leader.block_on(appended).unwrap().unwrap();
-    assert!(leader.toy(0).state().numbers.contains_key(&2));
+    let retried = leader.block_on(appended).unwrap();
+    eventually("the entry is applied", || leader.toy(0).state().numbers.contains_key(&retried).then_some(()).ok_or(()));
 }
 
 #[test]
@@ -332,10 +345,10 @@ fn a_single_node_that_lost_its_store_or_part_of_it_says_so() {
     node.kill();
 
     std::fs::remove_file(&store).unwrap();
-    let refused = place.try_start().map(|_| ()).unwrap_err();
+    let refused = place.start_error();
     assert!(matches!(refused, Error::StoreLost { partition: PartitionId(0) }), "{refused:?}");
     std::fs::write(&store, older).unwrap();
-    let refused = place.try_start().map(|_| ()).unwrap_err();
+    let refused = place.start_error();
     assert!(matches!(refused, Error::StoreLost { partition: PartitionId(0) }), "{refused:?}");
 }
 
@@ -398,7 +411,7 @@ fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
     agree(&nodes.iter().collect::<Vec<_>>());
     let total: usize = (0..6).map(|partition| nodes[1].toy(partition).state().numbers.len()).sum();
     assert_eq!(total, 180);
-    let refused = places[0].try_start().map(|_| ()).unwrap_err();
+    let refused = places[0].start_error();
     assert!(matches!(refused, Error::Left { node, .. } if node == first), "{refused:?}");
 }
 
@@ -432,7 +445,7 @@ fn a_directory_of_another_cluster_does_not_join() {
     let others = other.start();
     mine.start().kill();
     mine.join = vec![other.address.clone()];
-    let refused = mine.try_start().map(|_| ()).unwrap_err();
+    let refused = mine.start_error();
     assert!(
         matches!(&refused, Error::OtherCluster { other, .. } if *other == others.cluster.cluster_id()),
         "{refused}"
@@ -443,7 +456,7 @@ fn a_directory_of_another_cluster_does_not_join() {
 fn a_data_directory_in_use_is_refused() {
     let place = Place::new(&[]);
     let _node = place.start();
-    assert!(matches!(place.try_start().map(|_| ()).unwrap_err(), Error::InUse));
+    assert!(matches!(place.start_error(), Error::InUse));
 }
 
 #[test]
@@ -508,9 +521,9 @@ fn a_copy_that_announced_itself_does_not_keep_the_node_from_being_found() {
     let (places, mut nodes) = three_nodes();
     let copied = Place::new(&[&places[1]]);
     copy(places[2].path(), copied.path());
-    append_until_reported(&nodes[0]);
+    append_until_reported(&nodes[0], &places[1], nodes[2].cluster.node_id());
     nodes.pop().unwrap().shut_down();
-    assert!(copied.try_start().is_err(), "it is older");
+    assert!(matches!(copied.start_error(), Error::Stale(_)), "it is older");
     nodes.push(places[2].start());
     nodes.remove(0).kill();
     for partition in 0..6 {
