@@ -153,7 +153,7 @@ impl Default for Config {
 impl Config {
     /// How long a starting node waits for one member's response. It is shorter than `stall_timeout`, because every restart waits
     /// this long for a member that is cut off.
-    pub(crate) fn startup_response_timeout(&self) -> Duration {
+    pub(crate) fn startup_reply_timeout(&self) -> Duration {
         self.stall_timeout / 3
     }
 

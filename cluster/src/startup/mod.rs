@@ -273,7 +273,7 @@ async fn check_same_cluster(
 ) -> Result<(), Error> {
     for address in config.join.iter().filter(|address| **address != node.cluster) {
         let announce = JoinRequest::Announce { cluster: own, id, node: node.clone() };
-        match join::ask(environment, gate, address, &announce, config.startup_response_timeout()).await {
+        match join::ask(environment, gate, address, &announce, config.startup_reply_timeout()).await {
             // It belongs to no cluster yet.
             Ok((_, JoinResponse::New(_))) => {}
             Ok((other, _)) if other.cluster != own => {

@@ -134,7 +134,7 @@ impl Responses {
     async fn round(&mut self, node: &Node, requests: &RequestHandler, question: &JoinRequest) -> Result<bool, Error> {
         let addresses: Vec<String> = self.addresses.iter().filter(|at| **at != node.address.cluster).cloned().collect();
         let (environment, gate) = (node.environment(), node.transport().gate());
-        let timeout = node.config().startup_response_timeout();
+        let timeout = node.config().startup_reply_timeout();
         let answers = addresses.iter().map(|address| join::ask(environment, gate, address, question, timeout));
         let mut is_refused = false;
         for (address, answer) in addresses.iter().zip(join_all(answers).await) {
