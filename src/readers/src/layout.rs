@@ -3,7 +3,7 @@
 use super::mapping::{DateOrder, DecimalMark, Mapping};
 use crate::cells::number::Marks;
 use crate::cells::record::{APP, Cells, KIND, shown};
-use crate::cells::rules::{RowError, Rules, app_fault};
+use crate::cells::rules::{Detail, RowError, Rules, app_fault};
 use crate::detect::columns::Choice;
 use crate::formats::access_log::AccessLog;
 use crate::formats::gatling;
@@ -15,7 +15,7 @@ use crate::stages::quoted_lines::BREAK;
 use crate::stages::rows::Rows;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::text::TextReader;
-use crate::{Field, Reason, Rejections};
+use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, EventTime, ResponseTime, TimeLimits};
 use hourmark_model::format::BatchBuilder;
@@ -110,7 +110,8 @@ impl Layout {
         }
         let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
         let learned = learned.take_while(|(_, line)| table.is_none_or(|table| !table.is_other_header(line)));
-        let records: Vec<Cells<'_>> = learned.filter_map(|(_, line)| shape.cells(line).ok()?).collect();
+        let records: Vec<Cells<'_>> =
+            learned.filter_map(|(_, line)| shape.cells(line, Detail::ReasonOnly).ok()?).collect();
         rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
         Layout(Some(Box::new(Mapped { shape, rules })))
     }
@@ -209,15 +210,15 @@ impl Layout {
 impl Shape {
     /// The cells of a line; `None` for one that is not meant to be an event.
     #[inline]
-    fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
+    fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
         if line.len() > LINE_BYTES_MAX {
-            return Err(RowError::new(Reason::LineTooLong, Reason::LineTooLong.to_string()));
+            return Err(detail.error(Reason::LineTooLong, || Reason::LineTooLong.to_string()));
         }
         match self {
-            Shape::Table(table) => table.cells(line),
-            Shape::Objects(objects) => objects.cells(line).map(Some),
-            Shape::AccessLog(log) => log.cells(line).map(Some),
-            Shape::Gatling(columns) => Ok(gatling::fields(line)?
+            Shape::Table(table) => table.cells(line, detail),
+            Shape::Objects(objects) => objects.cells(line, detail).map(Some),
+            Shape::AccessLog(log) => log.cells(line, detail).map(Some),
+            Shape::Gatling(columns) => Ok(gatling::fields(line, detail)?
                 .map(|fields| columns.map(|column| column.map(|column| fields[column].clone()).unwrap_or_default()))),
         }
     }
@@ -227,7 +228,9 @@ impl Mapped {
     fn read(&self, text: &[u8], sink: &mut impl Sink) -> Rejections {
         let (mut rejections, mut last_day, rules) = (Rejections::default(), None, &self.rules);
         for (number, line) in lines(text) {
-            let cells = match self.shape.cells(line) {
+            let is_listed = rejections.listed.len() < REJECTIONS_LISTED_MAX;
+            let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
+            let cells = match self.shape.cells(line, detail) {
                 Ok(Some(cells)) if self.is_request(&cells) => cells,
                 Ok(_) => continue,
                 Err(row_error) => {
@@ -236,9 +239,9 @@ impl Mapped {
                 }
             };
             let app = rules.fixed_app.as_ref().map_or(&cells[APP][..], String::as_bytes);
-            let added = rules.read(&cells, &mut last_day).and_then(|(time, value)| {
+            let added = rules.read(&cells, &mut last_day, detail).and_then(|(time, value)| {
                 if value >= AMBIGUOUS_MIN || !sink.add_known(app, time, value) {
-                    let app = self.app(app, &mut rejections)?;
+                    let app = self.app(app, &mut rejections, detail)?;
                     rejections.warn_if_implausible(&app, value);
                     sink.add(number, &app, time, value);
                 }
@@ -260,14 +263,14 @@ impl Mapped {
         kinds.is_empty() || (kinds.iter().any(|kind| kind.as_bytes() == &cells[KIND][..]) && !is_declaration())
     }
 
-    fn app<'a>(&self, cell: &'a [u8], rejections: &mut Rejections) -> Result<Cow<'a, str>, RowError> {
+    fn app<'a>(&self, cell: &'a [u8], rejections: &mut Rejections, detail: Detail) -> Result<Cow<'a, str>, RowError> {
         let app = text(cell);
         if app.is_empty() {
-            return Err(self.rules.missing(Field::AppId, APP));
+            return Err(self.rules.missing(Field::AppId, APP, detail));
         }
         if let Err(error) = AppId::check(&app) {
-            let message = format!("{} {} {}", self.rules.names[APP], shown(&app), app_fault(error));
-            return Err(RowError::new(Reason::BadAppId, message));
+            let message = || format!("{} {} {}", self.rules.names[APP], shown(&app), app_fault(error));
+            return Err(detail.error(Reason::BadAppId, message));
         }
         if matches!(app, Cow::Owned(_)) {
             rejections.warn("the input is not valid UTF-8", || {

@@ -17,12 +17,21 @@ use std::borrow::Cow;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowError {
     pub reason: Reason,
+    /// Empty for [`Detail::ReasonOnly`].
     pub message: String,
 }
 
-impl RowError {
-    pub fn new(reason: Reason, message: impl Into<String>) -> RowError {
-        RowError { reason, message: message.into() }
+/// How much a [`RowError`] says. Formatting a message costs more than parsing a short row, and only the first rejections are listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    Message,
+    ReasonOnly,
+}
+
+impl Detail {
+    /// An error with this much detail. `message` is called only if the message is needed.
+    pub fn error(self, reason: Reason, message: impl FnOnce() -> String) -> RowError {
+        RowError { reason, message: if self == Detail::Message { message() } else { String::new() } }
     }
 }
 
@@ -75,51 +84,65 @@ impl Rules {
 
     /// The time and the response time of a record.
     #[inline]
-    pub fn read(&self, cells: &Cells<'_>, last_day: &mut LastDay) -> Result<(EventTime, ResponseTime), RowError> {
+    pub fn read(
+        &self,
+        cells: &Cells<'_>,
+        last_day: &mut LastDay,
+        detail: Detail,
+    ) -> Result<(EventTime, ResponseTime), RowError> {
         let time = match cells[CLOCK].is_empty() {
             true => self.times.read(&cells[TIME], last_day),
             false => self.times.read(&time_of(cells), last_day),
         };
-        let time = time.map_err(|error| self.time_error(cells, error))?;
+        let time = time.map_err(|error| self.time_error(cells, error, detail))?;
         let value = number::response_time(&cells[VALUE], self.unit, self.marks);
-        Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error))?))
+        Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error, detail))?))
     }
 
     #[cold]
-    fn time_error(&self, cells: &Cells<'_>, error: TimeError) -> RowError {
-        match cells[TIME].is_empty() {
-            true => self.missing(Field::Timestamp, TIME),
-            false => time_error(&self.names[TIME], &text(&time_of(cells)), error, self.option_style),
+    fn time_error(&self, cells: &Cells<'_>, error: TimeError, detail: Detail) -> RowError {
+        if cells[TIME].is_empty() {
+            return self.missing(Field::Timestamp, TIME, detail);
         }
+        let reason = match error {
+            TimeError::NoTime
+            | TimeError::Rounded
+            | TimeError::NoZone
+            | TimeError::AmbiguousZone
+            | TimeError::SkippedByDst => Reason::BadTimestamp,
+            TimeError::OutOfRange | TimeError::AmbiguousUnit => Reason::TimestampOutOfRange,
+            TimeError::TooSmall
+            | TimeError::AmbiguousDigits
+            | TimeError::AmbiguousDateOrder
+            | TimeError::AmbiguousDst => Reason::AmbiguousTimestamp,
+        };
+        detail.error(reason, || time_message(&self.names[TIME], &text(&time_of(cells)), error, self.option_style))
     }
 
     #[cold]
-    fn value_error(&self, cell: &[u8], error: NumberError) -> RowError {
-        let (reason, why) = match error {
-            _ if cell.is_empty() => return self.missing(Field::ResponseTime, VALUE),
-            NumberError::NoNumber => (Reason::BadResponseTime, "is not a number".to_owned()),
-            NumberError::AmbiguousDecimalMark => {
-                let option = self.option_style.option("decimal", "point|comma");
-                (
-                    Reason::BadResponseTime,
-                    format!(
-                        "could contain a decimal mark or a thousands separator; set the decimal mark with {option}"
-                    ),
-                )
-            }
-            NumberError::NoUnit => (
-                Reason::BadResponseTime,
-                format!("has no unit; pass {}", self.option_style.option("unit", "s|ms|us|ns")),
-            ),
-            NumberError::Invalid(Reason::Negative) => (Reason::Negative, "is negative".to_owned()),
-            NumberError::Invalid(reason) => (reason, "is greater than 1e11 ms".to_owned()),
-        };
-        RowError::new(reason, format!("{} {} {why}", self.names[VALUE], shown(&text(cell))))
+    fn value_error(&self, cell: &[u8], error: NumberError, detail: Detail) -> RowError {
+        if cell.is_empty() {
+            return self.missing(Field::ResponseTime, VALUE, detail);
+        }
+        let reason = if let NumberError::Invalid(reason) = error { reason } else { Reason::BadResponseTime };
+        detail.error(reason, || {
+            let why = match error {
+                NumberError::NoNumber => "is not a number".to_owned(),
+                NumberError::AmbiguousDecimalMark => {
+                    let option = self.option_style.option("decimal", "point|comma");
+                    format!("could contain a decimal mark or a thousands separator; set the decimal mark with {option}")
+                }
+                NumberError::NoUnit => format!("has no unit; pass {}", self.option_style.option("unit", "s|ms|us|ns")),
+                NumberError::Invalid(Reason::Negative) => "is negative".to_owned(),
+                NumberError::Invalid(_) => "is greater than 1e11 ms".to_owned(),
+            };
+            format!("{} {} {why}", self.names[VALUE], shown(&text(cell)))
+        })
     }
 
-    /// The refusal of a record without a field.
-    pub fn missing(&self, field: Field, place: usize) -> RowError {
-        RowError::new(Reason::MissingField(field), format!("{} is missing or empty", self.names[place]))
+    /// The error for a record without a field.
+    pub fn missing(&self, field: Field, place: usize, detail: Detail) -> RowError {
+        detail.error(Reason::MissingField(field), || format!("{} is missing or empty", self.names[place]))
     }
 
     /// Where the parts of events come from, in words.
@@ -154,61 +177,46 @@ fn all_alike<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<Option<
     Some(items.all(|item| item == first).then_some(first))
 }
 
-fn time_error(name: &str, time: &str, error: TimeError, option_style: OptionStyle) -> RowError {
+fn time_message(name: &str, time: &str, error: TimeError, option_style: OptionStyle) -> String {
     let write = "use a format such as 2026-11-22T20:15:03Z";
-    let (reason, why) = match error {
-        TimeError::NoTime => (Reason::BadTimestamp, format!("is not a valid date and time; {write}")),
-        TimeError::OutOfRange => (Reason::TimestampOutOfRange, "is outside the years 1970 to 2261".to_owned()),
-        TimeError::TooSmall => (
-            Reason::AmbiguousTimestamp,
-            format!("could be a Unix time before 1974 in seconds or milliseconds, or a spreadsheet date; {write}"),
-        ),
+    let why = match error {
+        TimeError::NoTime => format!("is not a valid date and time; {write}"),
+        TimeError::OutOfRange => "is outside the years 1970 to 2261".to_owned(),
+        TimeError::TooSmall => {
+            format!("could be a Unix time before 1974 in seconds or milliseconds, or a spreadsheet date; {write}")
+        }
         TimeError::AmbiguousUnit => {
             let digits = time.bytes().take_while(u8::is_ascii_digit).count();
             let (large, small) =
                 if digits < 16 { ("milliseconds", "microseconds") } else { ("microseconds", "nanoseconds") };
-            (
-                Reason::TimestampOutOfRange,
-                format!("could be a Unix time in {large} after 2261 or in {small} before 1974; {write}"),
-            )
+            format!("could be a Unix time in {large} after 2261 or in {small} before 1974; {write}")
         }
-        TimeError::AmbiguousDigits => (
-            Reason::AmbiguousTimestamp,
-            format!("could be a Unix time in milliseconds (in 1976) or a date without separators; {write}"),
-        ),
-        TimeError::Rounded => (
-            Reason::BadTimestamp,
+        TimeError::AmbiguousDigits => {
+            format!("could be a Unix time in milliseconds (in 1976) or a date without separators; {write}")
+        }
+        TimeError::Rounded => {
             "has lost its last digits, probably in a spreadsheet; save the column as integers, or send the original \
              file"
-                .to_owned(),
-        ),
+                .to_owned()
+        }
         TimeError::NoZone => {
             let option = option_style.option("timezone", "UTC");
-            (
-                Reason::BadTimestamp,
-                format!("has no time zone; pass {option}, or another zone such as Europe/Berlin or +01:00"),
-            )
+            format!("has no time zone; pass {option}, or another zone such as Europe/Berlin or +01:00")
         }
         TimeError::AmbiguousZone => {
             let option = option_style.option("timezone", "America/Chicago");
-            (
-                Reason::BadTimestamp,
-                format!("has a time zone abbreviation; pass a zone that uses the abbreviation, such as {option}"),
-            )
+            format!("has a time zone abbreviation; pass a zone that uses the abbreviation, such as {option}")
         }
         TimeError::AmbiguousDateOrder => {
             let option = option_style.option("date-order", "dmy|mdy");
-            (Reason::AmbiguousTimestamp, format!("could start with the day or the month; set the order with {option}"))
+            format!("could start with the day or the month; set the order with {option}")
         }
-        TimeError::AmbiguousDst => (
-            Reason::AmbiguousTimestamp,
-            "occurs twice in this time zone because daylight saving time ends; add a UTC offset".to_owned(),
-        ),
-        TimeError::SkippedByDst => {
-            (Reason::BadTimestamp, "does not exist in this time zone because daylight saving time starts".to_owned())
+        TimeError::AmbiguousDst => {
+            "occurs twice in this time zone because daylight saving time ends; add a UTC offset".to_owned()
         }
+        TimeError::SkippedByDst => "does not exist in this time zone because daylight saving time starts".to_owned(),
     };
-    RowError::new(reason, format!("{name} {} {why}", shown(time)))
+    format!("{name} {} {why}", shown(time))
 }
 
 /// What is wrong with an app name, as the end of a sentence that starts with the name of the field.
@@ -224,6 +232,6 @@ pub fn app_fault(error: AppIdError) -> String {
 pub fn explain_time(time: &str) -> Option<String> {
     match Times::default().read(time.as_bytes(), &mut None) {
         Ok(_) | Err(TimeError::NoTime | TimeError::OutOfRange) => None,
-        Err(error) => Some(time_error("timestamp", time, error, OptionStyle::Both).message),
+        Err(error) => Some(time_message("timestamp", time, error, OptionStyle::Both)),
     }
 }

@@ -86,7 +86,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
 
 /// Whether headers have such a name.
 pub fn is_usual_name(name: &str) -> bool {
-    let Key { whole, unit, .. } = Key::of(name);
+    let (whole, unit) = stem(without_wrapper(name));
     (unit.is_some() && !name.starts_with(|first: char| first.is_ascii_digit()))
         || [APP_NAMES, TIME_NAMES, VALUE_NAMES].iter().any(|names| names.contains(&whole.as_str()))
 }
@@ -106,9 +106,13 @@ struct Key {
 
 impl Key {
     fn of(name: &str) -> Key {
-        let (whole, unit) = stem(WRAPPERS.iter().find_map(|wrapper| name.strip_prefix(wrapper)).unwrap_or(name));
+        let (whole, unit) = stem(without_wrapper(name));
         Key { whole, last: stem(name.rsplit('.').next().unwrap_or(name)).0, unit }
     }
+}
+
+fn without_wrapper(name: &str) -> &str {
+    WRAPPERS.iter().find_map(|wrapper| name.strip_prefix(wrapper)).unwrap_or(name)
 }
 
 fn stem(name: &str) -> (String, Option<Unit>) {

@@ -11,19 +11,22 @@ use crate::cells::record::{VALUE, shown};
 use crate::formats::objects::Objects;
 use crate::formats::table::{CSV_NAME, HEADER_LINES_MAX};
 use crate::formats::{access_log, gatling, jmeter_xml, objects, otlp, table};
-use crate::ndjson::exact_line;
+use crate::ndjson::{LINE_BYTES_MAX, exact_line};
 use crate::stages::encoding::{CarriageReturns, Utf16, text};
 use crate::stages::json_values::JsonValues;
-use crate::stages::{Stage, Staged};
+use crate::stages::{HELD_BYTES_MAX, Stage, Staged, output_start};
 use crate::syntax::BYTE_ORDER_MARK;
 use columns::{AmbiguousColumns, Choice, choose, tool_of};
 use hourmark_model::domain::TimeLimits;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 
 /// Bytes at the start of an input that decide what it is.
 pub const HEAD_BYTES: usize = 1 << 20;
+
+/// The most that a step may make of the head. Text formats grow by less, and more lines would only cost time and memory.
+const STAGED_HEAD_BYTES_MAX: usize = 4 * HEAD_BYTES;
 
 /// Lines that are looked at for their form, and at most, if those do not have all fields.
 const SAMPLED: usize = 100;
@@ -152,6 +155,10 @@ struct Head<'a> {
     /// Whether the input ends with it.
     is_whole: bool,
     steps: Vec<Step>,
+    /// All bytes that the caller has passed, before the steps. They may go on after the head.
+    input: &'a [u8],
+    /// Lines of the input before `bytes`; see [`Head::at_named_fields`].
+    lines_skipped: u64,
     mapping: &'a Mapping,
     origin: Origin,
 }
@@ -176,6 +183,8 @@ impl Origin {
 }
 
 /// Recognises an input by its first [`HEAD_BYTES`], after decompression. `is_whole`: it has no more.
+///
+/// Further bytes of `head` are searched only for JSON fields that the mapping names and the first lines do not have.
 pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
     Head::new(head, is_whole, mapping).recognise()
 }
@@ -216,10 +225,10 @@ pub fn has_own_names(line: &[u8]) -> bool {
 }
 
 impl<'a> Head<'a> {
-    fn new(bytes: &'a [u8], is_whole: bool, mapping: &'a Mapping) -> Head<'a> {
-        let is_whole = is_whole && bytes.len() <= HEAD_BYTES;
-        let bytes = Cow::Borrowed(&bytes[..bytes.len().min(HEAD_BYTES)]);
-        Head { bytes, is_whole, steps: Vec::new(), mapping, origin: Origin::Input }
+    fn new(input: &'a [u8], is_whole: bool, mapping: &'a Mapping) -> Head<'a> {
+        let is_whole = is_whole && input.len() <= HEAD_BYTES;
+        let bytes = Cow::Borrowed(&input[..input.len().min(HEAD_BYTES)]);
+        Head { bytes, is_whole, steps: Vec::new(), input, lines_skipped: 0, mapping, origin: Origin::Input }
     }
 
     fn recognise(self) -> Result<Plan, DetectError> {
@@ -240,11 +249,10 @@ impl<'a> Head<'a> {
     }
 
     fn after(&self, step: Step) -> Result<Head<'a>, DetectError> {
-        let mut bytes = Vec::new();
-        if let Err(error) = step.stage().step(&self.bytes, self.is_whole, &mut bytes) {
-            return Err(DetectError { message: format!("the input cannot be parsed: {error}"), plan: None });
-        }
-        Ok(Head { bytes: Cow::Owned(bytes), steps: [&self.steps[..], &[step]].concat(), ..*self })
+        let bytes = output_start(step.stage(), &self.bytes, self.is_whole, STAGED_HEAD_BYTES_MAX)
+            .map_err(|error| DetectError { message: format!("the input cannot be parsed: {error}"), plan: None })?;
+        let is_whole = self.is_whole && bytes.len() < STAGED_HEAD_BYTES_MAX;
+        Ok(Head { bytes: Cow::Owned(bytes), is_whole, steps: [&self.steps[..], &[step]].concat(), ..*self })
     }
 
     fn decoded(self) -> Result<Head<'a>, DetectError> {
@@ -348,6 +356,40 @@ impl<'a> Head<'a> {
 
     /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
     fn objects(&self, name: &'static str) -> Result<Plan, DetectError> {
+        let recognised = self.sampled_objects(name);
+        let plan = recognised.as_ref().map_or_else(|error| error.plan.as_deref(), Some);
+        if plan.is_some_and(|plan| !plan.layout.is_usual()) {
+            return recognised;
+        }
+        self.at_named_fields().map_or(recognised, |head| head.sampled_objects(name))
+    }
+
+    /// The head that starts at the first line with all fields that the user has named, anywhere in the input.
+    ///
+    /// A log shipper's request may have megabytes of other log lines before its first event.
+    fn at_named_fields(&self) -> Option<Head<'a>> {
+        let named = [&self.mapping.app, &self.mapping.time, &self.mapping.value].into_iter().flatten();
+        // Of `DATE+TIME`, the date is enough.
+        let fields: Vec<[&str; 2]> =
+            named.map(|name| [name.trim(), name.split(['+', ' ']).next().unwrap_or_default()]).collect();
+        if fields.is_empty() {
+            return None;
+        }
+        let staged = Plan { steps: self.steps.clone(), ..Plan::default() }.lines(self.input);
+        let mut reader = BufReader::new(staged.take(HELD_BYTES_MAX as u64));
+        let (mut bytes, mut lines_skipped) = (Vec::new(), 0);
+        while !lines(&bytes).any(|(_, line)| objects::has_fields(line, &fields)) {
+            lines_skipped += u64::from(bytes.ends_with(b"\n"));
+            bytes.clear();
+            reader.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes).ok().filter(|read| *read > 0)?;
+        }
+        // The caller gets the same error when it reads the input, and a last line that is cut short is only a bad sample.
+        let _ = reader.take(HEAD_BYTES as u64).read_to_end(&mut bytes);
+        Some(Head { bytes: Cow::Owned(bytes), is_whole: true, steps: self.steps.clone(), lines_skipped, ..*self })
+    }
+
+    /// Like [`Head::objects`], by the fields of the first lines alone.
+    fn sampled_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let is_few = self.lines().nth(FEW).is_none();
         if self.lines().next().is_none() || (self.mapping.is_empty() && self.lines().any(has_own_names)) {
             let plan = self.usual(name);
@@ -398,7 +440,7 @@ impl<'a> Head<'a> {
             None => None,
         };
         // Programs print a banner before their lines of JSON.
-        if self.lines().any(|line| line.starts_with(b"{\""))
+        if (!self.mapping.is_empty() || self.lines().any(|line| line.starts_with(b"{\"")))
             && let Ok(plan) = self.objects("")
             && plan.has_event
         {
@@ -448,6 +490,7 @@ impl<'a> Head<'a> {
             None => title,
         };
         let why = encoded.rejections.message(line, reason);
+        let line = self.lines_skipped + line;
         let message =
             format!("the input looks like {what}, but its first lines contain no valid event. Line {line}: {why}");
         Err(DetectError { message, plan: Some(Box::new(plan)) })

@@ -3,7 +3,7 @@
 use crate::Reason;
 use crate::cells::number::without_unit;
 use crate::cells::record::{APP, Cell, Cells, VALUE, shown};
-use crate::cells::rules::RowError;
+use crate::cells::rules::{Detail, RowError};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, Choice, Column, choose};
 use crate::detect::tools::tool;
@@ -207,17 +207,18 @@ fn is_seconds(word: &[u8]) -> bool {
 
 impl AccessLog {
     /// The cells of a line.
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, RowError> {
-        let words =
-            Words::of(line).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is not an access log entry"))?;
+    pub fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Cells<'a>, RowError> {
+        let words = Words::of(line)
+            .ok_or_else(|| detail.error(Reason::InvalidRow, || "the line is not an access log entry".to_owned()))?;
         let cells = self.parts.each_ref().map(|part| part.as_ref().map(|part| words.part(part)).unwrap_or_default());
         if self.is_of_other_form(&words, &cells[VALUE]) {
-            let word = shown(&text(&cells[VALUE]));
-            let why = format!(
-                "the line has a different format from the first lines, so {word} may not be the response time; send \
-                 such lines separately"
-            );
-            return Err(RowError::new(Reason::InvalidRow, why));
+            return Err(detail.error(Reason::InvalidRow, || {
+                let word = shown(&text(&cells[VALUE]));
+                format!(
+                    "the line has a different format from the first lines, so {word} may not be the response time; \
+                     send such lines separately"
+                )
+            }));
         }
         Ok(cells)
     }

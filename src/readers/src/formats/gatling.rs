@@ -2,8 +2,9 @@
 
 use crate::Reason;
 use crate::cells::record::Cell;
-use crate::cells::rules::RowError;
+use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::Column;
+use crate::ndjson::LINE_BYTES_MAX;
 use crate::stages::encoding::text;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
@@ -15,13 +16,13 @@ const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", 
 
 /// The fields of a log of lines; `None` if none of these lines is a request of Gatling.
 pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
-    let fields = lines.find_map(|line| fields(line).ok()?)?;
+    let fields = lines.find_map(|line| fields(line, Detail::ReasonOnly).ok()?)?;
     let column = |(name, cell): (&str, Cell<'_>)| Column::new(name.to_owned(), text(&cell).into_owned());
     Some(FIELDS.into_iter().zip(fields).map(column).collect())
 }
 
 /// The [`FIELDS`] of a line; `None` for a record that is no request.
-pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, RowError> {
+pub fn fields(line: &[u8], detail: Detail) -> Result<Option<[Cell<'_>; 5]>, RowError> {
     if OTHER_RECORDS.iter().any(|start| line.starts_with(start)) {
         return Ok(None);
     }
@@ -34,7 +35,9 @@ pub fn fields(line: &[u8]) -> Result<Option<[Cell<'_>; 5]>, RowError> {
         Some([Cow::Borrowed(name), Cow::Borrowed(group), Cow::Borrowed(start), elapsed, Cow::Borrowed(status)])
     });
     let request = request.filter(|_| parts[0] == b"REQUEST");
-    request.map(Some).ok_or_else(|| RowError::new(Reason::InvalidRow, "the line is not a complete Gatling record"))
+    request
+        .map(Some)
+        .ok_or_else(|| detail.error(Reason::InvalidRow, || "the line is not a complete Gatling record".to_owned()))
 }
 
 /// Whether bytes begin like a binary log: with the record of the run, and a version in it.
@@ -62,13 +65,18 @@ impl Stage for Records {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
         let mut rest = input;
         while !rest.is_empty() {
-            let (mut bytes, known) = (Bytes(rest), (self.texts.len(), self.texts_bytes));
+            // An incomplete record is parsed again with each block, so its size needs a limit.
+            let allowed = &rest[..rest.len().min(LINE_BYTES_MAX)];
+            let (mut bytes, known) = (Bytes(allowed), (self.texts.len(), self.texts_bytes));
             match self.record(&mut bytes, out) {
-                Ok(()) => rest = bytes.0,
+                Ok(()) => rest = &rest[allowed.len() - bytes.0.len()..],
                 Err(Stop::Damaged) => {
                     return Err(invalid(
                         "the Gatling log is corrupt, or was written by an unsupported Gatling version",
                     ));
+                }
+                Err(Stop::Incomplete) if allowed.len() == LINE_BYTES_MAX => {
+                    return Err(invalid("a Gatling record is larger than 1 MiB, so the log is probably corrupt"));
                 }
                 Err(Stop::Incomplete) => {
                     self.texts.truncate(known.0);

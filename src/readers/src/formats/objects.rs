@@ -1,16 +1,16 @@
 //! Finds cells in lines of JSON objects. A field within another is named by its path, such as `data.tags.name`.
 
 use crate::cells::record::{APP, CLOCK, Cells, TIME};
-use crate::cells::rules::RowError;
+use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
 use crate::{Field, Reason, syntax};
-use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How deep fields are looked for, and how long their paths may be.
+/// How deep fields are looked for, and how long their paths may be. Each level parses the text of its object again.
 const DEPTH_MAX: usize = 6;
 const PATH_BYTES_MAX: usize = 256;
 
@@ -26,10 +26,10 @@ impl Objects {
     }
 
     /// The cells of a line.
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Cells<'a>, RowError> {
+    pub fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Cells<'a>, RowError> {
         let mut found = Found::default();
         let paths = self.paths.each_ref().map(Option::as_deref);
-        if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, &mut found)) {
+        if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, 1, &mut found)) {
             let Some(place) = found.repeated else { return Ok(found.cells.map(Option::unwrap_or_default)) };
             let field = match place {
                 APP => Field::AppId,
@@ -37,13 +37,17 @@ impl Objects {
                 _ => Field::ResponseTime,
             };
             let name = paths[place].unwrap_or_default();
-            return Err(RowError::new(Reason::DuplicateField(field), format!("{name} appears more than once")));
+            return Err(detail.error(Reason::DuplicateField(field), || format!("{name} appears more than once")));
         }
-        let reason = if std::str::from_utf8(line).is_ok() { Reason::InvalidJson } else { Reason::InvalidUtf8 };
-        Err(match syntax::explain(line) {
-            Some(why) => RowError::new(reason, format!("the line is not valid JSON: {why}")),
-            None => RowError::new(Reason::NotAnObject, Reason::NotAnObject.to_string()),
-        })
+        let reason = match std::str::from_utf8(line) {
+            Ok(json) if serde_json::from_str::<IgnoredAny>(json).is_ok() => Reason::NotAnObject,
+            Ok(_) => Reason::InvalidJson,
+            Err(_) => Reason::InvalidUtf8,
+        };
+        Err(detail.error(reason, || match syntax::explain(line) {
+            Some(why) => format!("the line is not valid JSON: {why}"),
+            None => reason.to_string(),
+        }))
     }
 }
 
@@ -54,7 +58,7 @@ struct Found<'a> {
 }
 
 /// Looks for paths in an object; false if it is none.
-fn find<'a>(object: &'a str, paths: [Option<&str>; 5], found: &mut Found<'a>) -> bool {
+fn find<'a>(object: &'a str, paths: [Option<&str>; 5], depth: usize, found: &mut Found<'a>) -> bool {
     entries(object, &mut |name, value| {
         let rests = paths.map(|path| path?.strip_prefix(name));
         for place in (0..rests.len()).filter(|place| rests[*place] == Some("")) {
@@ -67,8 +71,8 @@ fn find<'a>(object: &'a str, paths: [Option<&str>; 5], found: &mut Found<'a>) ->
             }
         }
         let within = rests.map(|rest| rest?.strip_prefix('.'));
-        if within.iter().any(Option::is_some) {
-            find(value, within, found);
+        if depth < DEPTH_MAX && within.iter().any(Option::is_some) {
+            find(value, within, depth + 1, found);
         }
     })
 }
@@ -103,6 +107,16 @@ pub fn columns<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>>
     (objects.count() > 0).then_some(columns)
 }
 
+/// Whether a line is an object that has all of these fields, each under one of its two names, in any case.
+pub fn has_fields(line: &[u8], fields: &[[&str; 2]]) -> bool {
+    let Ok(object) = std::str::from_utf8(line) else { return false };
+    let mut missing = fields.to_vec();
+    let is_object = leaves(object, "", 1, &mut |path, _| {
+        missing.retain(|names| !names.iter().any(|name| path.eq_ignore_ascii_case(name)));
+    });
+    is_object && missing.is_empty()
+}
+
 fn leaves(object: &str, prefix: &str, depth: usize, add: &mut dyn FnMut(&str, &str)) -> bool {
     entries(object, &mut |name, value| match value.as_bytes().first() {
         _ if prefix.len() + name.len() > PATH_BYTES_MAX => {}
@@ -114,6 +128,10 @@ fn leaves(object: &str, prefix: &str, depth: usize, add: &mut dyn FnMut(&str, &s
 
 /// Calls `each` with the name and the JSON of every field; false if the text is not one object.
 pub fn entries<'a>(object: &'a str, each: &mut dyn FnMut(&str, &'a str)) -> bool {
+    // The parser would format an error message that nobody reads.
+    if !object.trim_ascii_start().starts_with('{') {
+        return false;
+    }
     let mut json = serde_json::Deserializer::from_str(object);
     json.deserialize_map(Each(each)).and_then(|()| json.end()).is_ok()
 }

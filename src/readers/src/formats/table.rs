@@ -5,7 +5,7 @@
 
 use crate::Reason;
 use crate::cells::record::{Cell, Cells, TIME, VALUE, shown};
-use crate::cells::rules::{RowError, time_of};
+use crate::cells::rules::{Detail, RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
 use crate::mapping::Mapping;
@@ -13,6 +13,7 @@ use crate::ndjson::LINE_BYTES_MAX;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// The name of a table whose cells are separated by commas.
 pub const CSV_NAME: &str = "CSV";
@@ -43,6 +44,10 @@ pub struct Table {
     names: Vec<String>,
     /// For each column up to the last one that is used, the places of the cells that it fills, a bit for each.
     places: Vec<u8>,
+    /// `top` without trailing whitespace, and `names`, as sets. Bad rows are looked up in both, at a cost that must not grow with the
+    /// header.
+    top_set: BTreeSet<Vec<u8>>,
+    name_set: BTreeSet<String>,
 }
 
 /// A quote opens a cell, and none closes it.
@@ -110,12 +115,12 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 impl Table {
     /// The cells of a row; `None` for one that has nothing but separators.
     #[inline]
-    pub fn cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
+    pub fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
         match self.plain_cells(line) {
             Some([app, time, clock, value, kind]) => {
                 Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
             }
-            None => self.any_cells(line),
+            None => self.any_cells(line, detail),
         }
     }
 
@@ -137,7 +142,7 @@ impl Table {
     }
 
     #[inline(never)]
-    fn any_cells<'a>(&self, line: &'a [u8]) -> Result<Option<Cells<'a>>, RowError> {
+    fn any_cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
         let (mut cells, mut filled) = (Cells::default(), 0);
         let count = split(line, self.separator, |column, cell| {
             if !cell.is_empty() {
@@ -152,28 +157,27 @@ impl Table {
         match count {
             Ok(_) if filled == 0 => Ok(None),
             Ok(count) if count >= self.width && filled <= self.width => Ok(Some(cells)),
-            _ => Err(self.row_error(count)),
+            _ => Err(detail.error(Reason::InvalidRow, || self.row_message(count))),
         }
     }
 
     #[cold]
-    fn row_error(&self, count: Result<usize, Unclosed>) -> RowError {
+    fn row_message(&self, count: Result<usize, Unclosed>) -> String {
         let width = self.width;
-        let message = match count {
+        match count {
             Err(Unclosed) => "the row has an unclosed quote".to_owned(),
             Ok(count) if count < width => format!("the row has only {count} of {width} columns"),
             Ok(count) => format!(
                 "the row has {count} columns instead of {width}; quote any value that contains {:?}",
                 char::from(self.separator)
             ),
-        };
-        RowError::new(Reason::InvalidRow, message)
+        }
     }
 
     /// Whether a line that is no event is a title, the header once more, or a comment.
     pub fn is_no_row(&self, line: &[u8]) -> bool {
         let is_comment = line.starts_with(b"# ") || (self.is_w3c && line.starts_with(b"#"));
-        is_comment || self.top.iter().any(|above| above == line)
+        is_comment || self.top_set.contains(line.trim_ascii_end())
     }
 
     /// Whether a line is a header below which rows have other columns than this table's.
@@ -194,19 +198,20 @@ impl Table {
             let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
             width != self.width || (0..width).any(|column| self.uses(column) && names[column] != self.names[column])
         };
-        if line.len() > LINE_BYTES_MAX || self.top.iter().any(|above| above.trim_ascii_end() == line) {
+        if line.len() > LINE_BYTES_MAX || self.top_set.contains(line) {
             return false;
         }
         if let Some(names) = line.strip_prefix(W3C_HEADER) {
             return differ(&cells_of(names.trim_ascii(), b' '));
         }
-        !self.is_no_row(line)
-            && SEPARATORS.into_iter().any(|separator| {
-                let names = cells_of(line, separator);
-                let known =
-                    names.iter().filter(|name| !name.is_empty() && (self.names.contains(name) || is_usual_name(name)));
-                known.count() >= 2 && (separator != self.separator || differ(&names))
-            })
+        let is_header = |separator: u8| {
+            let names = cells_of(line, separator);
+            let mut known =
+                names.iter().filter(|name| !name.is_empty() && (self.name_set.contains(*name) || is_usual_name(name)));
+            known.nth(1).is_some() && (separator != self.separator || differ(&names))
+        };
+        SEPARATORS.into_iter().any(|separator| line.contains(&separator) && is_header(separator))
+            && !self.is_no_row(line)
     }
 
     /// Whether a line above the header would pass for a row, like one below an earlier header.
@@ -214,7 +219,7 @@ impl Table {
         let is_row = |cells: Cells<'_>| {
             looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
         };
-        self.top.iter().any(|line| self.cells(line).ok().flatten().is_some_and(is_row))
+        self.top.iter().any(|line| self.cells(line, Detail::ReasonOnly).ok().flatten().is_some_and(is_row))
     }
 
     /// Whether events are made of this column.
@@ -270,6 +275,8 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
                         ),
                     )));
                 }
+                table.top_set = table.top.iter().map(|line| line.trim_ascii_end().to_vec()).collect();
+                table.name_set = table.names.iter().cloned().collect();
                 return Some(Ok((table, choice)));
             }
             Err(why) => why,
@@ -329,7 +336,16 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
     }
     let top = lines[..top].iter().map(|line| line.to_vec()).collect();
     let names = columns.iter().map(|column| column.name.clone()).collect();
-    let table = Table { names, separator, width: columns.len(), top, is_w3c: w3c.is_some(), places: Vec::new() };
+    let table = Table {
+        names,
+        separator,
+        width: columns.len(),
+        top,
+        is_w3c: w3c.is_some(),
+        places: Vec::new(),
+        top_set: BTreeSet::new(),
+        name_set: BTreeSet::new(),
+    };
     Some(Candidate { table, columns, rows })
 }
 

@@ -114,6 +114,20 @@ impl<R: Read> Read for Staged<R> {
     }
 }
 
+/// The output of a stage for `input`, cut off after `bytes_max`. `is_end`: nothing follows `input`.
+///
+/// The stage gets one block at a time, because the output for a binary format can be a hundred times as large as the input.
+pub fn output_start(mut stage: Box<dyn Stage>, input: &[u8], is_end: bool, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let (mut output, mut used, mut end) = (Vec::new(), 0, 0);
+    while end < input.len() && output.len() < bytes_max {
+        end = input.len().min(end + BLOCK_BYTES);
+        used += stage.step(&input[used..end], is_end && end == input.len(), &mut output)?;
+    }
+    output.truncate(bytes_max);
+    output.shrink_to_fit();
+    Ok(output)
+}
+
 /// Appends a text as a JSON string.
 pub fn put_json_string(out: &mut Vec<u8>, text: &str) {
     serde_json::to_writer(out, text).expect("a text can be written to memory");

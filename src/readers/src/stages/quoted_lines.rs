@@ -31,6 +31,8 @@ enum Row {
 impl Stage for QuotedLines {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
         let whole = if is_end { input.len() } else { memrchr(b'\n', input).map_or(0, |end| end + 1) };
+        // A line that is too long is not held, nor is a row that would continue in it: each block would scan them again.
+        let is_too_long = input.len() - whole > LINE_BYTES_MAX;
         let (lines, mut at, mut copied) = (&input[..whole], 0, 0);
         while let Some(quote) = memchr(b'"', &lines[at..]).map(|quote| at + quote) {
             let start = memrchr(b'\n', &lines[at..quote]).map_or(at, |before| at + before + 1);
@@ -39,7 +41,7 @@ impl Stage for QuotedLines {
             if has_even_quotes(line) || split(line.trim_ascii_end(), self.separator, |_, _| {}) != Err(Unclosed) {
                 continue;
             }
-            match self.row(lines, start, at, is_end) {
+            match self.row(lines, start, at, is_end || is_too_long) {
                 Row::EndsAt(end) => {
                     let row = lines[start..end].strip_suffix(b"\n").unwrap_or(&lines[start..end]);
                     out.extend_from_slice(&lines[copied..start]);
@@ -54,8 +56,7 @@ impl Stage for QuotedLines {
                 }
             }
         }
-        // A line that is too long is not held.
-        let used = if input.len() - whole > LINE_BYTES_MAX { input.len() } else { whole };
+        let used = if is_too_long { input.len() } else { whole };
         out.extend_from_slice(&input[copied..used]);
         Ok(used)
     }

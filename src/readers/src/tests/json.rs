@@ -165,3 +165,27 @@ fn a_field_is_not_the_response_time_for_having_a_unit_or_standing_within_another
         read(line(r#""service":"a","elapsed_ms":9000"#) + &line(r#""service":"a","took_ms":1"#).repeat(2), "");
     assert_eq!(outcome.events, ["a 2026-12-22T20:15:03.000Z 1"; 2]);
 }
+
+#[test]
+fn named_fields_are_found_after_any_number_of_other_lines() {
+    let request = r#"{"service":"a","at":1797970503,"day":"2026-12-22","clock":"20:15:03Z","http":{"took":5}}"#;
+    let other = format!(r#"{{"service":"a","message":"{}"}}"#, "x".repeat(1000));
+    let (long, many) = (format!("{other}\n").repeat(1200), "{\"n\":1}\n".repeat(6000));
+    assert!(long.len() > HEAD_BYTES);
+    let options = "app=service time=at value=http.took unit=ms";
+    for (before, after, options, rejected) in [
+        (long.clone(), "", options, 1200),
+        (many, "", "time=day+clock value=HTTP.took unit=ms", 6000),
+        (format!("[{}", long.replace('\n', ",")), "]", options, 1200),
+        (long.replace('{', "INFO "), "", options, 1200),
+    ] {
+        let outcome = read(format!("{before}{request}{after}"), options);
+        assert_eq!(outcome.events, ["a 2026-12-22T20:15:03.000Z 5"], "{}", outcome.said);
+        assert_eq!(outcome.rejected.len(), rejected);
+    }
+    let body = format!("{long}{request}\n");
+    assert!(recognise_lines(body.as_bytes(), true, &mapping(options)).unwrap().has_event);
+    assert_unread(&body, "value=http.tok unit=ms", &["--value http.tok does not match any field"]);
+    assert_unread(&body, "time=at value=http.took", &["the unit of http.took is unknown"]);
+    assert_unread(body.replace(":5}", ":-5}"), options, &["Line 1201", "negative"]);
+}
