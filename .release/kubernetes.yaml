@@ -83,6 +83,7 @@ spec:
           ports:
             - {name: http, containerPort: 3600}
             - {name: cluster, containerPort: 3601}
+          # Both probes work unchanged with API keys, TLS and client certificates. Do not add a key or `scheme: HTTPS`.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
@@ -95,6 +96,7 @@ spec:
           lifecycle:
             # Wait until Services have stopped routing requests to this pod.
             preStop: {sleep: {seconds: 5}}
+          # The limit is four times the default --memory-max. Change both together.
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 2Gi}

@@ -2,6 +2,7 @@
 
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
+use crate::control::removal;
 use crate::error::Error;
 use crate::log::Activity;
 use crate::membership::command::{Command, Outcome};
@@ -195,8 +196,15 @@ impl Cluster {
         Ok(false)
     }
 
+    /// Returns the nodes that are down but would be needed for a majority if `id` were removed; empty if the removal is safe. Takes up
+    /// to `alive_timeout`.
+    pub async fn missing_for_removal(&self, id: NodeId) -> BTreeSet<NodeId> {
+        removal::missing_nodes(&self.node, id).await
+    }
+
     /// Removes a node for good: its replicas move to others, and it must not come back. `false` if there is no such node, or it is
-    /// the last one. On return this is decided; the status shows how far the replicas are.
+    /// the last one. On return this is decided; the status shows how far the replicas are. Check [`Cluster::missing_for_removal`]
+    /// first.
     pub async fn remove_node(&self, id: NodeId, deadline: Instant) -> Result<bool, AppendError> {
         self.decide(&Command::RemoveNode { id }, deadline).await
     }

@@ -37,7 +37,7 @@ pub enum Error {
     /// The data directory belongs to one cluster, the member to join to another. Use an empty directory to enter it.
     #[error(
         "this data directory belongs to cluster {own}, but {address} is a member of cluster {other}; check --join and \
-         --data-dir, or use a new data directory to join cluster {other}"
+         --data-dir. To add a node to cluster {other}, keep this directory and give that node an empty directory"
     )]
     OtherCluster {
         /// The cluster of the data directory.
@@ -61,7 +61,7 @@ pub enum Error {
     /// The data directory holds a node's data, but not the file that says which node that was.
     #[error(
         "this data directory contains a node's data ({held}), but its `identity` file is missing; restore that file, \
-         or use an empty directory"
+         or keep this directory and start a new node with an empty directory and --join"
     )]
     IdentityMissing {
         /// What was found, relative to the data directory.
@@ -70,14 +70,15 @@ pub enum Error {
     /// The file that says which node this is cannot be read any more.
     #[error(
         "{0}; the node cannot start without its identity. Either restore the file from a backup of this same \
-         directory, or start with an empty data directory and --join to add a new node, which copies its replicas from \
-         the other nodes"
+         directory, or move the data directory aside and start with --join to add a new node, which copies its \
+         replicas from the other nodes"
     )]
     IdentityDamaged(String),
     /// The files of the data directory belong to different nodes.
     #[error(
         "the `identity` file in this data directory belongs to node {own_node} of cluster {own}, but the metadata \
-         belongs to node {node} of cluster {cluster}; restore the matching `identity` file, or use an empty directory"
+         belongs to node {node} of cluster {cluster}; restore the matching `identity` file, or keep this directory \
+         and start a new node with an empty directory and --join"
     )]
     Mixed {
         /// The cluster, by the file `identity`.

@@ -2,7 +2,6 @@
 
 use crate::config::{Build, Config};
 use crate::membership::command::NodeAddress;
-use crate::membership::enter::still_called;
 use crate::membership::incarnations::Incarnations;
 use crate::membership::machine::Machine;
 use crate::membership::state::State;
@@ -138,10 +137,17 @@ impl Node {
     pub fn conflict(&self) -> Option<String> {
         let (config, (cluster, at)) = (self.config(), (*lock(&self.called_by))?);
         let is_alone = config.founding_wait.is_some() && config.join.is_empty() && self.state().nodes.len() == 1;
-        let start =
-            "restart this node with an empty directory (which discards the events that it has accepted since) and";
-        (is_alone && at.elapsed() < 2 * config.alive_timeout)
-            .then(|| still_called(&format!("nodes of cluster {cluster}"), start))
+        // This node may also be a healthy single-node cluster whose address the callers once knew, so that case comes first.
+        (is_alone && at.elapsed() < 2 * config.alive_timeout).then(|| {
+            format!(
+                "nodes of cluster {cluster} are connecting to this node, but its data belongs to another cluster. If \
+                 this node is meant to be a separate cluster, keep this directory, and either stop those nodes or \
+                 restart this node with --founding-wait off. If it is meant to be one of them, check --data-dir and \
+                 that its disk is mounted. Only if its data from their cluster is lost, move this directory aside \
+                 (it contains the events accepted since), start with --join set to one of those nodes, and remove \
+                 the old node with `hourmark remove --force`"
+            )
+        })
     }
 
     /// How far this node is with what protects the cluster.

@@ -34,6 +34,7 @@ const MONTH: &str = "from=2026-11-01&to=2026-12-01";
 pub struct Client {
     name: String,
     key: Option<Secret>,
+    deduplicates: bool,
     /// Nodes whose disk had a fault at any time: these may answer that they cannot read it.
     faulty_disks: Rc<RefCell<BTreeSet<String>>>,
 }
@@ -61,12 +62,22 @@ pub enum NoAnswer {
 impl Client {
     /// Creates a client. `faulty_disks`: nodes that may answer that their disk cannot be read.
     pub fn new(name: &str, faulty_disks: &Rc<RefCell<BTreeSet<String>>>) -> Client {
-        Client { name: name.to_owned(), key: None, faulty_disks: Rc::clone(faulty_disks) }
+        Client { name: name.to_owned(), key: None, deduplicates: false, faulty_disks: Rc::clone(faulty_disks) }
     }
 
     /// The same client with a key.
     pub fn with_key(&self, key: &Secret) -> Client {
         Client { key: Some(key.clone()), ..self.clone() }
+    }
+
+    /// The same client, but it posts events like a log shipper: with `deduplicate=true`, and never with an identity.
+    pub fn with_deduplication(&self) -> Client {
+        Client { deduplicates: true, ..self.clone() }
+    }
+
+    /// Whether nodes recognize its retries by their body.
+    pub fn deduplicates(&self) -> bool {
+        self.deduplicates
     }
 
     /// Its name.
@@ -110,6 +121,9 @@ impl Client {
     /// Posts events, with the producer's name and sequence or without.
     pub async fn post(&self, host: &str, identity: Option<(&str, u64)>, body: String) -> Result<Answer, String> {
         let mut headers = vec![("content-type", "application/x-ndjson")];
+        if self.deduplicates {
+            return self.send(host, "POST", "/v1/events?deduplicate=true", &headers, body).await;
+        }
         let number = identity.map(|(_, sequence)| sequence.to_string());
         if let (Some((producer, _)), Some(sequence)) = (identity, &number) {
             headers.extend([("hourmark-producer", producer), ("hourmark-sequence", sequence.as_str())]);

@@ -3,8 +3,8 @@
 //! Most are recognised by the nodes' observations, the rest by the simulated clients or the world. A campaign prints how
 //! many runs reached each, and fails if no run reached a required one.
 
-use cluster::GroupId;
 use cluster::history::Observation;
+use cluster::{GroupId, NodeId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -44,6 +44,8 @@ pub const SITUATIONS: &[Situation] = &[
     required("snapshot_while_purging", "a replica installs a snapshot while its group's log is being purged"),
     required("members_changed", "a group's membership changes"),
     required("membership_change_finished", "a new leader completes a membership change that another leader started"),
+    optional("log_reverted", "a leader finds that a follower no longer has entries that it acknowledged"),
+    optional("late_reply_from_reverted_log", "a leader receives a reply from a replica that has dropped its log"),
     required("node_entered", "a node joins a cluster"),
     required("node_stopped_itself", "a node stops after a fatal error"),
     required("append_tried_again", "an ingest node retries an append with the same identity"),
@@ -58,6 +60,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("old_copy_refused", "a node with outdated files, or a clone of a node, is rejected and stops"),
     required("damaged_log_refused", "a node with a damaged log fails to start and is forcibly removed"),
     required("retry_was_duplicate", "a request is counted but not acknowledged, and its retry is a duplicate"),
+    optional("body_was_duplicate", "a repeated request without a sequence number is recognized by its body"),
     required("retry_after_leader_change", "a retry succeeds after a partition's leader has changed"),
     required("request_refused", "a request is temporarily rejected and retried"),
     required("outcome_unknown", "a client never learns whether its request was counted"),
@@ -96,6 +99,9 @@ thread_local! {
 
     /// Groups to which a snapshot is being sent, and whether a log of the group was purged meanwhile.
     static SNAPSHOTS: RefCell<BTreeMap<GroupId, bool>> = const { RefCell::new(BTreeMap::new()) };
+
+    /// Replicas that were closed, and whether a leader has received an acknowledgement from that node since.
+    static CLOSED: RefCell<BTreeMap<(GroupId, NodeId), bool>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Counts that a situation was reached.
@@ -138,6 +144,19 @@ pub(crate) fn on_observation(observation: Observation<'_>) {
             reached("aggregator_restarted");
             if panicked_at.is_some() {
                 reached("aggregator_panicked");
+            }
+        }
+        Observation::ReplicaClosed { group, node } => {
+            CLOSED.with_borrow_mut(|closed| closed.insert((group, node), false));
+        }
+        Observation::EntriesAcknowledged { group, follower } => CLOSED.with_borrow_mut(|closed| {
+            closed.entry((group, follower)).and_modify(|has_replied| *has_replied = true);
+        }),
+        Observation::LogReverted { group, follower } => {
+            reached("log_reverted");
+            // The first reply of the new, empty replica is this conflict, so an earlier one came from the closed replica.
+            if CLOSED.with_borrow_mut(|closed| closed.remove(&(group, follower))) == Some(true) {
+                reached("late_reply_from_reverted_log");
             }
         }
         Observation::SnapshotSending { group } => {

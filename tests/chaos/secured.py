@@ -87,12 +87,14 @@ def is_whole(admin: str) -> bool:
     return status.returncode == 0 and all(len(each["replicas"]) == 3 for each in json.loads(status.stdout)["partitions"])
 
 
-def nothing_answers_without_a_key(admin: str) -> None:
+def only_probes_work_without_a_key(admin: str) -> None:
     paths = requests.get(url(1) + "/openapi.json", auth=("", admin), verify=CA).json()["paths"]
     asked = [(method, re.sub(r"\{.*?\}", "1", path)) for path, item in paths.items() for method in item]
     for number in 1, 2, 3:
         answers = {path: requests.request(method, url(number) + path, verify=CA).status_code for method, path in asked}
-        assert {path for path, status in answers.items() if status != 401} == {"/healthz"}, answers
+        assert {path for path, status in answers.items() if status != 401} == {"/healthz", "/readyz"}, answers
+        for probe in url(number) + "/readyz", url(number).replace("https", "http") + "/readyz":
+            eventually(probe, lambda probe=probe: requests.get(probe, verify=CA).json() == {"status": "ready"})
 
 
 def clients(shop: str, stack: contextlib.ExitStack) -> None:
@@ -177,7 +179,7 @@ def main() -> None:
         assert '"accepted":1' in printed and '"nodes_encrypted": true' in printed, printed
         admin, shop = printed.splitlines()[-1].split()
         eventually("a whole cluster", lambda: is_whole(admin))
-        nothing_answers_without_a_key(admin)
+        only_probes_work_without_a_key(admin)
         clients(shop, stack)
         say("the manual's commands, curl, requests, nginx and a browser work")
         secrets_stay_secret(machines, net, admin, shop, seconds)

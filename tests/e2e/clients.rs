@@ -263,8 +263,12 @@ fn answers_are_compressed_for_who_asks() {
         let page: Value = serde_json::from_slice(json).unwrap();
         page["hours"].as_array().unwrap().iter().map(|hour| hour["count"].as_u64().unwrap()).sum::<u64>()
     };
-    for (accepted, encoding) in [("gzip, deflate", Some("gzip")), ("gzip, zstd", Some("zstd")), ("br, gzip;q=0", None)]
-    {
+    for (accepted, encoding) in [
+        ("gzip, deflate", Some("gzip")),
+        ("gzip, zstd", Some("gzip")),
+        ("gzip;q=0.5, zstd", Some("zstd")),
+        ("br, gzip;q=0", None),
+    ] {
         let (head, body) = ask(node, &get, &format!("accept-encoding: {accepted}\r\n"));
         assert_eq!(header(&head, "content-encoding"), encoding);
         let mut plain = Vec::new();

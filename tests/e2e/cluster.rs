@@ -1,6 +1,6 @@
 //! Tests of three and more nodes: growth, killed nodes, lost majorities.
 
-use crate::support::{Answer, event, eventually, four, hourmark, three};
+use crate::support::{Answer, Node, event, eventually, four, hourmark, request, three};
 
 const T: &str = "2026-03-01T10:15:03.123Z";
 const APPS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -76,6 +76,40 @@ fn all_nodes_killed_at_once_come_back_with_everything() {
 }
 
 #[test]
+fn deduplicate_counts_a_body_once_across_nodes_and_restarts() {
+    let mut cluster = three();
+    // Retries after a 503, as a log shipper does.
+    let ship = |node: &Node, body: &str| {
+        let headers = [("content-type", "application/x-ndjson")];
+        let attempt = || request(&node.http, "POST", "/v1/events?deduplicate=true", &headers, body.as_bytes());
+        let response = eventually("a response", || attempt().filter(|response| response.status != 503));
+        assert_eq!(response.status, 200, "{response:?}");
+        response.body
+    };
+    let count = |node: &Node, app: &str| eventually("a count", || whole(node.get(&hour(app)))?.body["count"].as_u64());
+    ship(&cluster.nodes[0], &everyone());
+    for node in &cluster.nodes {
+        assert_eq!(ship(node, &everyone())["duplicate"], APPS.len());
+    }
+    for _ in 0..2 {
+        assert_eq!(cluster.nodes[0].post(&[], event("plain", T, "1")).unwrap().body["accepted"], 1);
+    }
+    assert_eq!(count(&cluster.nodes[1], "plain"), 2, "without the parameter, the same body counts again");
+
+    // One node restarts from its store, the others from their logs.
+    for (node, signal) in cluster.nodes.iter_mut().zip(["TERM", "KILL", "KILL"]) {
+        node.signal(signal);
+    }
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for node in &cluster.nodes {
+        assert_eq!(ship(node, &everyone())["duplicate"], APPS.len());
+    }
+    ship(&cluster.nodes[2], &event("a", T, "1.5"));
+    assert_eq!(APPS.map(|app| count(&cluster.nodes[1], app)), [2, 1, 1, 1, 1, 1, 1, 1], "another body counts");
+    cluster.wait_identical();
+}
+
+#[test]
 fn nodes_that_lost_their_disks_do_not_create_a_second_cluster() {
     let mut cluster = three();
     let list = format!("{},{}", cluster.nodes[0].cluster, cluster.nodes[1].cluster);
@@ -132,13 +166,16 @@ fn a_node_is_drained_and_removed_and_nothing_is_lost() {
     };
     let (code, message) = told("remove");
     assert!(code == Some(1) && message.contains("drain it first"), "{message}");
+    assert!(message.contains("n3 (3)"), "{message}");
     let (code, message) = told("drain");
     assert!(code == Some(0) && message.contains("n3 is drained"), "{message}");
     // A drained node still takes events and answers questions.
     cluster.nodes[2].post_surely("p", 2, &everyone());
     let (code, message) = told("remove");
     assert_eq!(code, Some(0), "{message}");
-    assert!(cluster.nodes[2].ended().contains("was removed from cluster"));
+    let log = cluster.nodes[2].ended();
+    assert!(log.contains("was removed from cluster"), "{log}");
+    assert!(!log.contains(" ERROR "), "a planned removal is not an error: {log}");
     cluster.nodes.pop();
     cluster.wait_whole(2);
     for app in APPS {
@@ -163,7 +200,7 @@ fn a_node_told_to_stop_exits_cleanly_and_the_others_go_on() {
 fn the_replicas_of_a_node_that_stays_silent_are_made_anew_and_it_begins_anew_when_it_is_back() {
     let mut cluster = four(&["--replace-after", "5s"]);
     let mut sequence = 0;
-    let mut send = |node: &crate::support::Node| {
+    let mut send = |node: &Node| {
         sequence += 1;
         node.post_surely("p", sequence, &everyone());
         sequence

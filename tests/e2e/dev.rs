@@ -123,13 +123,17 @@ fn nodes_are_numbered_by_name_and_a_removed_one_gives_way_to_a_new_one() {
         );
     }
 
-    let removed = request(&first, "DELETE", "/v1/nodes/3?force=true", &[], &[]).unwrap();
+    // On a slow machine, the other nodes may not confirm in time that they are running.
+    let remove = || request(&first, "DELETE", "/v1/nodes/3?force=true", &[], &[]);
+    let removed = eventually("a majority", || remove().filter(|response| response.refusal() != (409, "no_majority")));
     assert_eq!(removed.status, 200);
     let advice = format!("delete {} to start a new node in its place", data.join("node-3").display());
     eventually("what to do about it", || told().contains(&advice).then_some(()));
     assert!(!told().contains("To restart the node"), "{}", told());
     signal(dev.0.id(), "-TERM");
     eventually("its end", || dev.0.try_wait().unwrap());
+    let is_alarming = |line: &str| [" ERROR ", "is gone", "parent process"].iter().any(|part| line.contains(part));
+    assert!(!told().lines().any(is_alarming), "a removal and a stop must not read like a crash: {}", told());
 
     let mut dev = start();
     eventually("a refusal", || dev.0.try_wait().unwrap());

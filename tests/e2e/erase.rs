@@ -1,6 +1,6 @@
 //! Erasing and retention, as people use them after an accident.
 
-use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three};
+use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three, three_with};
 use serde_json::json;
 use std::path::Path;
 use std::process::Command;
@@ -245,4 +245,22 @@ fn nothing_of_a_customer_who_has_left_stays_in_any_file() {
     node.signal("KILL");
     node.start();
     assert_eq!([count(node, "acme-shop"), count(node, "other")], [0, 1]);
+}
+
+#[test]
+fn the_name_of_an_erased_app_leaves_the_metrics_of_every_node() {
+    let cluster = three_with(&["--write-out-interval", "1s"]);
+    let rejections = |node: &Node, app: &str| {
+        node.metric(&format!("ingest_rejections_total{{app_id=\"{app}\",reason=\"negative\"}}"))
+    };
+    for node in &cluster.nodes {
+        assert_eq!(node.post(&[], event("acme-shop", T, "-1") + &event("other", T, "-1")).unwrap().body["rejected"], 2);
+        assert_eq!(rejections(node, "acme-shop"), Some(1.0));
+    }
+    assert_eq!(delete(&cluster.nodes[0], "/v1/apps?prefix=acme-", "k").status, 200);
+    for node in &cluster.nodes {
+        let is_named = || get(node, "/metrics").body.as_str().unwrap().contains("acme");
+        eventually("metrics without the name", || (!is_named()).then_some(()));
+        assert_eq!(rejections(node, "other"), Some(1.0));
+    }
 }

@@ -64,6 +64,11 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
     let others = ["GET /openapi.json", "HEAD /metrics", "GET /nowhere", "PATCH /v1/events"].map(str::to_owned);
     for line in all.iter().chain(&others).filter(|line| *line != "GET /healthz") {
         let (without, wrong) = (ask(node, "", line, ""), ask(node, &admin[..admin.len() - 1], line, ""));
+        if line == "GET /readyz" {
+            assert_eq!(wrong.status, 401);
+            eventually("readiness without a key", || (ask(node, "", line, "").status == 200).then_some(()));
+            continue;
+        }
         assert_eq!((without.status, wrong.status), (401, 401), "{line}");
         assert!(without.header("www-authenticate").unwrap().starts_with("Basic"));
     }
@@ -179,7 +184,7 @@ fn a_key_over_its_quota_is_refused_and_others_are_not() {
 fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     let mut cluster = three();
     let nodes = &mut cluster.nodes;
-    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 3).then_some(()));
+    eventually("the feature level", || (nodes[0].get("/v1/cluster")?.body["feature_level"] == 4).then_some(()));
     let admin = create(&nodes[0], "", "ops --can admin");
     let brief = create(&nodes[1], &admin, "brief --can read --expires 1s");
     let writer = create(&nodes[2], &admin, "writer --can write");
@@ -206,6 +211,11 @@ fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     nodes.iter_mut().for_each(|node| _ = node.signal("KILL"));
     nodes[0].start();
     assert_eq!(ask(&nodes[0], "", "GET /v1/apps?consistency=local", "").status, 401, "also without a majority");
+    let readiness = |key: &str| ask(&nodes[0], key, "GET /readyz", "");
+    eventually("the reason", || readiness(&admin).body["detail"].as_str()?.contains("partition").then_some(()));
+    let probe = readiness("");
+    assert_eq!(probe.refusal(), (503, "not_ready"));
+    assert!(!probe.body.to_string().contains("partition"), "only a key gets the reason: {probe:?}");
     nodes[1].start();
     assert_eq!(run(&nodes[0], &admin, "key remove ops --open").0, 0);
     assert_eq!(ask(&nodes[1], "", "GET /v1/keys", "").status, 200);
@@ -223,4 +233,16 @@ fn a_node_with_an_admin_key_of_its_own_is_closed_from_its_start() {
     assert!(hourmark(&["verify", "--server", &with_password]).status.success());
     let refused = hourmark(&["start", "--admin-key", "too-short"]);
     assert!(refused.status.code() == Some(2) && !String::from_utf8_lossy(&refused.stderr).contains("too-short"));
+}
+
+#[test]
+fn the_first_admin_key_comes_with_a_warning_about_the_open_cluster_port() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = Node::new(directory.path(), "n1", None, &[]);
+    let open = node.cluster.replace("127.0.0.1", "0.0.0.0");
+    node.set("--cluster-addr", &open);
+    node.set("--advertise-cluster-addr", &node.cluster.clone());
+    node.start();
+    let (code, _, told) = run(&node, "", "key create ops --can admin");
+    assert!(code == 0 && told.contains(&format!("warning: anyone who can reach {open} can act as a node")), "{told}");
 }

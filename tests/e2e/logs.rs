@@ -113,7 +113,11 @@ fn a_node_that_stays_unreachable_is_named_in_a_warning() {
     let mut cluster = three();
     let before = cluster.nodes[0].told().len();
     cluster.nodes[2].signal("KILL");
-    let is_about_it =
-        |line: &str| is_warning(line) && line.contains("has been unreachable for") && line.contains("node=n3 (3)");
+    let is_about_it = |line: &str| {
+        is_warning(line)
+            && line.contains("has been unreachable for")
+            && line.contains("node=n3 (3)")
+            && line.contains("do not count toward a majority")
+    };
     eventually("the warning", || cluster.nodes[0].told()[before..].lines().any(is_about_it).then_some(()));
 }

@@ -1,7 +1,7 @@
 //! Certificates on both ports, join tokens, and the accidents of operators.
 
 use crate::support::{Node, event, eventually, hourmark, reserve_address, single, three};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::path::Path;
 
 /// The directory `certs` of a test.
@@ -69,6 +69,8 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
     certs.run(node, &["verify"]).unwrap();
     is_one_line(outcome(&["status", "--server", &node.http]), "this port requires TLS: use https://");
     assert_eq!(node.get("/healthz").unwrap().status, 200);
+    let probe = eventually("readiness in plain HTTP", || node.get("/readyz").filter(|probe| probe.status == 200));
+    assert_eq!(probe.body, json!({"status": "ready"}));
     is_one_line(foreign.run(node, &["status"]), "not signed by a trusted CA");
 
     Certs::make(certs.0.as_ref(), &["n1=", "--expires", "0"]);
@@ -96,6 +98,21 @@ fn each_mistake_of_a_client_gets_one_line_and_new_files_need_no_restart() {
         node.http = node.http.replace("127.0.0.1", "127.0.0.2");
         is_one_line(certs.run(node, &["status"]), "the server's certificate is for another host name");
     }
+}
+
+#[test]
+fn a_plain_probe_of_a_tls_port_gets_the_status_without_the_reason() {
+    let directory = tempfile::tempdir().unwrap();
+    let certs = Certs::make(&directory.path().join("certs"), &["n1"]);
+    let nobody = reserve_address();
+    let mut node = Node::new(directory.path(), "n1", Some(&nobody), &["--tls-client-ca", &certs.file("ca.pem")]);
+    certs.for_http(&mut node, "n1");
+    node.launch();
+    eventually("the reason in the log", || node.told().contains(&nobody).then_some(()));
+    let probe = node.get("/readyz").unwrap();
+    assert_eq!(probe.refusal(), (503, "not_ready"));
+    assert!(!probe.body.to_string().contains(&nobody), "{probe:?}");
+    assert_eq!(node.get("/metrics").unwrap().refusal(), (400, "tls_required"));
 }
 
 #[test]
@@ -201,4 +218,7 @@ fn a_first_node_that_has_lost_its_directory_takes_nothing() {
     eventually("the refusal", || first.get("/readyz").filter(is_told));
     let refused = first.post(&[], event("a", "2026-01-01T12:00:00Z", "1")).unwrap();
     assert!(refused.status == 503 && is_told(&refused), "{refused:?}");
+    // A healthy single-node cluster gets the same message, so the advice that keeps its data must come first.
+    let (first_advice, _) = refused.body["detail"].as_str().unwrap().split_once("--join").unwrap();
+    assert!(first_advice.contains("separate cluster, keep this directory"), "{refused:?}");
 }

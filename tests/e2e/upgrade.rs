@@ -53,7 +53,7 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
             rollups.iter().filter(|old| old["count"].is_u64()).for_each(|old| check_quantiles(&node, old));
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
-        eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 3));
+        eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 4));
         node.signal("TERM");
     }
     node.start();

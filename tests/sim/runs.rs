@@ -82,3 +82,15 @@ fn scenarios_invariants_and_situations_are_listed() {
         assert!(listed.contains(line), "{line} in {listed}");
     }
 }
+
+#[test]
+fn late_replies_from_a_reverted_log_lose_no_events() {
+    // Most seeds reach both situations, but a change to the product changes which ones do.
+    let is_reached = (1..=10).any(|seed| {
+        let ran = simulate(&["--scenario", "log-reverts", "--seed", &seed.to_string(), "-o", "json"]);
+        let report = text(&ran.stdout);
+        assert!(ran.status.success(), "{report}{}", text(&ran.stderr));
+        report.contains("late_reply_from_reverted_log") && report.contains("body_was_duplicate")
+    });
+    assert!(is_reached, "no seed of log-reverts reaches its situations");
+}

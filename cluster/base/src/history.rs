@@ -8,7 +8,7 @@
 //!
 //! A *consumer* is the task that reads a partition's log on its leader and proposes checkpoints of its progress.
 
-use crate::ids::{GroupId, LogPosition, Offset, PartitionId, Term};
+use crate::ids::{GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
 use std::cell::Cell;
 
 /// The name of the task that wakes a consumer. The simulator suspends this task and [`CHECKPOINT_TASK`] to stall a consumer.
@@ -35,6 +35,12 @@ pub enum Observation<'a> {
     MembershipChanging { group: GroupId },
     /// The step that a leader starts completes a membership change that an earlier leader began.
     MembershipChangeResumed,
+    /// The leader of `group` has received a reply in which `follower` acknowledges entries.
+    EntriesAcknowledged { group: GroupId, follower: NodeId },
+    /// The leader of `group` has learned that `follower` no longer has entries that it acknowledged.
+    LogReverted { group: GroupId, follower: NodeId },
+    /// `node` has closed its replica of `group`, which acknowledges nothing from now on.
+    ReplicaClosed { group: GroupId, node: NodeId },
 
     /// The entry at `position` has been applied. `checksum` is the CRC-32C of its payload.
     EntryApplied { group: GroupId, position: LogPosition, checksum: u32 },

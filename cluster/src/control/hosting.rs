@@ -110,7 +110,8 @@ pub async fn run(node: Arc<Node>, mut opening: Opening) {
         }
         if has_left && leaving.is_empty() && opening.partitions.is_empty() {
             let left = Error::Left { cluster: node.cluster, node: node.id() };
-            node.environment().tasks.fail(format!("{left}; it no longer holds any replicas"));
+            tracing::info!("this node was removed from its cluster, and is stopping");
+            node.environment().tasks.stop(format!("{left}; it no longer holds any replicas"));
             return;
         }
         let interval = node.config().report_interval;

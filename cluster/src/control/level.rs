@@ -29,7 +29,7 @@ pub async fn raise(node: &Arc<Node>) {
     let present = state.nodes.keys().filter(|id| state.node_state(**id) != NodeState::Left || node.is_alive(**id));
     let common = present.map(|id| node.build_of(*id).map(|build| build.feature_level)).min().flatten();
     if let Some(level) = common.filter(|common| *common > state.features.level) {
-        tracing::info!(level, "raising the cluster's feature level, because all nodes support it");
+        tracing::info!(feature_level = level, "raising the cluster's feature level, because all nodes support it");
         controller::propose(node, &Command::RaiseLevel { level, members: state.members() }).await;
     }
 }

@@ -6,4 +6,5 @@ pub mod controller;
 pub mod encryption;
 pub mod hosting;
 pub mod level;
+pub mod removal;
 pub mod space;

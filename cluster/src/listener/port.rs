@@ -12,6 +12,10 @@ use tokio::time::{sleep, timeout};
 /// Wait after a failed accept. Usually there is no file descriptor left, until something else is closed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// How long a handshake may keep its place while the port is full. Connections that never send anything would otherwise lock
+/// everybody out for the whole handshake timeout.
+const HANDSHAKE_TIMEOUT_WHEN_FULL: Duration = Duration::from_secs(1);
+
 /// What is spoken on a port.
 pub trait Protocol: Send + Sync + 'static {
     /// Serves a connection to its end. It has to decide what a peer may do without encryption, and how to end when the node stops.
@@ -81,7 +85,9 @@ impl Port {
     pub async fn run(self, tasks: Tasks, name: &'static str, protocol: Arc<impl Protocol>) {
         let (mut stopped, refusals) = (self.stopped.clone(), Arc::new(Semaphore::new(self.refusals_max)));
         let Port { listener, places, tls, handshake_timeout, write_stall_timeout, .. } = self;
-        let opening = Arc::new(Opening { tls, handshake_timeout, write_stall_timeout, stopped: stopped.clone() });
+        let opening =
+            Opening { tls, handshake_timeout, write_stall_timeout, places: places.clone(), stopped: stopped.clone() };
+        let opening = Arc::new(opening);
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -120,6 +126,7 @@ struct Opening {
     tls: Option<Tls>,
     handshake_timeout: Duration,
     write_stall_timeout: Duration,
+    places: Arc<Semaphore>,
     stopped: watch::Receiver<bool>,
 }
 
@@ -132,11 +139,22 @@ impl Opening {
         let accepted = tokio::select! {
             biased;
             accepted = timeout(self.handshake_timeout, Box::pin(tls.accept(stream))) => accepted??,
+            () = self.port_is_full() => return Err(io::Error::other("the handshake is slow, and the port is full")),
             _ = stopped.wait_for(|is_stopped| *is_stopped) => return Err(io::Error::other("the node is stopping")),
         };
         Ok(match accepted {
             Ok((stream, certificate)) => (watched(stream), Encryption::Tls(certificate)),
             Err(plain) => (watched(plain), Encryption::Plain),
         })
+    }
+
+    /// Returns when the port is full, but not before [`HANDSHAKE_TIMEOUT_WHEN_FULL`].
+    async fn port_is_full(&self) {
+        loop {
+            sleep(HANDSHAKE_TIMEOUT_WHEN_FULL).await;
+            if self.places.available_permits() == 0 {
+                return;
+            }
+        }
     }
 }

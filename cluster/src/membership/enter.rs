@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 /// How long one member may take to answer: an election may be under way there.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The first and the longest wait before the members are asked again.
+/// The first and the longest wait before the members are asked again. Every founder asks at least once within [`NEW_FOR`].
 const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(2);
+const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// How long all nodes must have answered that they are new before one of them creates the cluster. If there is a cluster that knows
 /// them, its members call them several times meanwhile.
@@ -23,6 +23,9 @@ const NEW_FOR: Duration = Duration::from_secs(2);
 
 /// The last answers of all nodes must come within this time: older ones may no longer be true.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long a founder lets its predecessor go first, before it asks all nodes again.
+const PREDECESSOR_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// How long a node waits to join before it logs a warning. Waiting is normal while the nodes of a new cluster start one by one.
 const WARN_AFTER: Duration = Duration::from_secs(30);
@@ -91,8 +94,10 @@ pub async fn enter(
                 Err(error) => missing = Some(format!("no response from {address}, which is listed in --join: {error}")),
             }
         }
+        let founder = answering.node();
+        let is_founding = missing.is_none() && new_nodes.values().all(|other| other.nodes == founder.nodes);
         // All are new, or some did not answer. Create the cluster once all have agreed on that for long enough.
-        let reason = match (missing, answering.node().check_may_create(&new_nodes)) {
+        let reason = match (missing, founder.check_may_create(&new_nodes)) {
             (None, Ok(())) => {
                 let since = *agreed_since.get_or_insert(begun);
                 if begun >= since + NEW_FOR && begun.elapsed() <= LAST_ANSWERS_WITHIN {
@@ -116,7 +121,18 @@ pub async fn enter(
             }
             last_logged = current;
         }
-        sleep(wait).await;
+        match founder.predecessor().filter(|_| is_founding) {
+            // Nodes are numbered as they join, and operators expect the third node of the list to be number 3.
+            Some(predecessor) => {
+                let give_up = Instant::now() + PREDECESSOR_WAIT_MAX;
+                let request = || ask(environment, answering.gate(), predecessor, &question, ANSWER_TIMEOUT);
+                while Instant::now() < give_up && matches!(request().await, Ok((_, JoinResponse::New(_)))) {
+                    sleep(RETRY_MIN).await;
+                }
+                sleep(RETRY_MIN).await;
+            }
+            None => sleep(wait).await,
+        }
     }
 }
 
@@ -146,8 +162,8 @@ pub async fn check_nobody_calls(answering: &FoundingResponder, wait: Duration, h
     Ok(())
 }
 
-/// What to do about a node without `--join` that another cluster takes for a member. `start`: how to start it.
-pub fn still_called(callers: &str, start: &str) -> String {
+/// What to do about a new node without `--join` that another cluster takes for a member. `start`: how to start it.
+fn still_called(callers: &str, start: &str) -> String {
     format!(
         "{callers} are connecting to this node, but its data directory does not belong to their cluster. Check \
          --data-dir and that its disk is mounted. If this node's data is lost, {start} with --join set to one of those \

@@ -36,6 +36,11 @@ impl NewNode {
         NewNode { address: address.to_owned(), nodes, called_by: None }
     }
 
+    /// The node that should get its number directly before this one, unless that is the node that creates the cluster.
+    pub fn predecessor(&self) -> Option<&str> {
+        self.nodes.iter().take_while(|address| **address != self.address).skip(1).last().map(String::as_str)
+    }
+
     /// Checks that this node has to create the cluster; if not, the error says what it waits for. `others`: the answers of other new
     /// nodes, by the address that was asked.
     pub fn check_may_create(&self, others: &BTreeMap<&str, NewNode>) -> Result<(), String> {

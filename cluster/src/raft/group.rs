@@ -376,6 +376,7 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(group = %GroupLabel(self.id), %error, "a Raft task did not stop cleanly");
         }
+        history::record(Observation::ReplicaClosed { group: self.id, node: self.node });
         self.applier.close().await;
     }
 }

@@ -23,6 +23,7 @@
 //! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
 //! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
 //! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].
+//! - It counts late replies of a replica that has dropped its log since: [`reversion`] explains why they commit nothing.
 
 mod applier;
 mod confirmation;
@@ -36,6 +37,7 @@ mod network;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod restored;
+mod reversion;
 mod runtime;
 mod server;
 pub mod spool;

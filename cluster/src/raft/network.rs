@@ -7,6 +7,7 @@
 //! - The deadline of an append is the stall timeout, not the heartbeat interval: a follower whose fsync takes a moment must not be
 //!   cut off. A missed deadline drops the connection, which may be dead.
 
+use super::reversion::Acknowledged;
 use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, SnapshotAnswer, SnapshotStep, VoteAnswer};
 use crate::log::GroupLog;
@@ -76,17 +77,28 @@ pub struct Client {
     network: Network,
     target: NodeId,
     is_heartbeat: bool,
+    acknowledged: Acknowledged,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, _: &EmptyNode) -> Client {
-        Client { network: self.clone(), target: NodeId(target), is_heartbeat: false }
+        Client {
+            network: self.clone(),
+            target: NodeId(target),
+            is_heartbeat: false,
+            acknowledged: Acknowledged::default(),
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, _: &EmptyNode) -> Client {
-        Client { network: self.clone(), target: NodeId(target), is_heartbeat: true }
+        Client {
+            network: self.clone(),
+            target: NodeId(target),
+            is_heartbeat: true,
+            acknowledged: Acknowledged::default(),
+        }
     }
 }
 
@@ -138,6 +150,15 @@ impl Client {
         };
         let pending = self.send(lane, kind, envelope::encode(&append), body, self.network.stall_timeout);
         pending.map(answer).boxed()
+    }
+
+    fn observe(&self, answer: &Result<Appended, Error>) {
+        // The reply to a heartbeat never raises the follower's matched position.
+        if !self.is_heartbeat
+            && let Ok(answer) = answer
+        {
+            self.acknowledged.observe(self.network.group, self.target, answer);
+        }
     }
 
     async fn snapshot_step(&self, step: &SnapshotStep, body: Vec<Bytes>, timeout: Duration) -> StepResult {
@@ -222,6 +243,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let requests = entries_first(requests.fuse()).inspect(move |request| asked.begin(request));
         let answers = requests.map(move |request| client.append(&request)).buffered(APPENDS_IN_FLIGHT);
         let answers = answers.inspect(move |answer| answered.proceed(answer));
+        let answers = answers.inspect(move |answer| client.observe(answer));
         let results = answers.map(|answer| answer.and_then(stream_result));
         let results = until_cut(results.boxed(), reading.cut_by(client.network.purging.subscribe()).boxed());
         async move { Ok(results.boxed()) }.boxed()

@@ -45,8 +45,10 @@ pub fn have_diverged(own: LogPosition, other: LogPosition, own_there: Option<Log
 pub fn divergence(sign: &str) -> String {
     format!(
         "{sign}. Other nodes were restored from an older backup or snapshot. This directory may contain acknowledged \
-         events that they lack, so do not delete it. To continue from this node's data, restore all nodes again and \
-         start this node first. To continue from their data, move this directory aside and start with --join"
+         events that they lack, so keep this directory. If those nodes are a test of a backup, stop them and restart \
+         this node unchanged. Otherwise, to continue from this node's data, restore the other nodes again and start \
+         every node with --restored, this one first. To continue from their data, move this directory aside and start \
+         with --join"
     )
 }
 

@@ -259,8 +259,9 @@ impl Run {
         writer: &mut W,
     ) -> Result<Option<IncarnationWatch>, DialError> {
         let Connection { shared, to, .. } = &*self.connection;
-        let refused =
-            |why: IncarnationRefusal| DialError::Refused(format!("the peer was not accepted as node {to}: {why}"));
+        let refused = |why: IncarnationRefusal| {
+            DialError::Refused(format!("the peer was not accepted as {}: {why}", shared.label(*to)))
+        };
         let Some(own) = shared.handler.incarnation().filter(|_| welcome.has_incarnations()) else {
             return if shared.handler.expects_incarnation(*to) {
                 Err(refused(IncarnationRefusal::Older))
@@ -436,7 +437,8 @@ impl Run {
             let seconds = failing_for.as_secs();
             tracing::warn!(
                 node = %name, %reason,
-                "a node has been unreachable for {seconds} s; check that it is running"
+                "a node has been unreachable for {seconds} s, so its replicas do not count toward a majority; check \
+                 that it is running"
             );
         }
         if is_news {

@@ -1,12 +1,13 @@
 //! Nodes that are all new and know each other's addresses.
 
-use super::support::{Node, Place, fully_replicated};
+use super::support::{Node, Place, eventually, fully_replicated};
+use std::net::TcpStream;
 use std::sync::atomic::Ordering;
 use std::thread;
 
-/// Three data directories and addresses, each configured with all three addresses.
-fn new_places() -> Vec<Place> {
-    let mut places = vec![Place::new(&[]), Place::new(&[]), Place::new(&[])];
+/// Data directories and addresses, each configured with all of the addresses.
+fn new_places(count: usize) -> Vec<Place> {
+    let mut places: Vec<Place> = (0..count).map(|_| Place::new(&[])).collect();
     let all: Vec<String> = places.iter().map(|place| place.address.clone()).collect();
     places.iter_mut().for_each(|place| place.join.clone_from(&all));
     places
@@ -33,7 +34,7 @@ fn is_one_cluster(nodes: &[Node]) {
 
 #[test]
 fn new_nodes_with_the_same_list_create_one_cluster() {
-    let places = new_places();
+    let places = new_places(3);
     let nodes = start_together(&places);
     is_one_cluster(&nodes);
     nodes[2].append(0, 1).unwrap();
@@ -44,9 +45,25 @@ fn new_nodes_with_the_same_list_create_one_cluster() {
 }
 
 #[test]
+fn founders_are_numbered_by_address_even_if_they_start_in_reverse_order() {
+    let mut places = new_places(4);
+    places.sort_by(|one, other| other.address.cmp(&one.address));
+    let nodes: Vec<Node> = thread::scope(|scope| {
+        let mut starting = Vec::new();
+        for place in &places {
+            starting.push(scope.spawn(move || place.start()));
+            eventually("the node listens", || TcpStream::connect(&place.address).map(drop));
+        }
+        starting.into_iter().map(|node| node.join().unwrap()).collect()
+    });
+    let numbers: Vec<u64> = nodes.iter().map(|node| node.cluster.node_id().0).collect();
+    assert_eq!(numbers, [4, 3, 2, 1]);
+}
+
+#[test]
 fn one_cluster_is_created_whatever_step_its_creator_fails_at() {
     for changes in 0..5 {
-        let places = new_places();
+        let places = new_places(3);
         let creator = places.iter().min_by_key(|place| &place.address).unwrap();
         creator.changes_left.store(changes, Ordering::Relaxed);
         is_one_cluster(&start_together(&places));

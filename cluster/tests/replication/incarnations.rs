@@ -192,6 +192,7 @@ fn a_node_that_was_away_while_the_others_were_restored_stops_and_they_go_on() {
     places[2].configure = |config| config.wait_for_all = Duration::from_secs(60);
     let refusal = refusal(&places[2]);
     assert!(refusal.contains("is running with older data"), "{refusal}");
+    assert!(refusal.contains("test of a backup, stop them and restart this node unchanged"), "{refusal}");
     nodes[1].append(0, 1_000_001).unwrap();
     agree(&[&nodes[0], &nodes[1]]);
 }

@@ -194,6 +194,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: members::drain_and_back,
     },
     Scenario {
+        name: "log-reverts",
+        about: "a slow node drops its logs just after it is undrained, while its replies are still in flight",
+        plan: members::log_reverts,
+    },
+    Scenario {
         name: "node-removed",
         about: "a node is drained, removed and restarted; it must not rejoin the cluster",
         plan: members::node_removed,

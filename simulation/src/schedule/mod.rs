@@ -51,6 +51,9 @@ pub struct Plan {
 pub struct Load {
     /// Clients that send under an identity and retry until they are answered.
     pub producers: u64,
+    /// Whether every second producer, starting with the first, sends `deduplicate=true` instead of its identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deduplicates: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -261,6 +264,7 @@ impl Default for Load {
     fn default() -> Load {
         Load {
             producers: 3,
+            deduplicates: false,
             careless: 1,
             readers: 1,
             rude: 0,

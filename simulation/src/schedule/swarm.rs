@@ -191,6 +191,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     let pause_ms = pick(random, &[150, 300, 600]) * (load_ms / 120_000).clamp(1, 12);
     Load {
         producers: random.random_range(1..=3),
+        deduplicates: false,
         careless: random.random_range(0..=1),
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),

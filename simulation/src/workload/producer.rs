@@ -1,4 +1,5 @@
-//! A producer with an identity: repeats each request until it is answered, and sometimes sends an acked one again.
+//! A producer with an identity or with `deduplicate=true`: repeats each request until it is answered, and sometimes sends an acked
+//! one again.
 
 use super::actor::{Actor, mark_outcome, may_try_again, refused};
 use super::values::ndjson;
@@ -26,6 +27,9 @@ struct Acked {
 /// Runs until the load ends and the last request is answered.
 pub(super) async fn run(mut actor: Actor) {
     actor.shared.begun().await;
+    if actor.shared.plan.load.deduplicates && !actor.number.is_multiple_of(2) {
+        actor.client = actor.client.with_deduplication();
+    }
     let producer = format!("producer-{}", actor.number);
     let mut sequence = 0u64;
     let mut acked = VecDeque::new();
@@ -118,6 +122,8 @@ fn check_receipt(actor: &Actor, answer: &Answer, count: u64, attempts: u64) {
 async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) {
     let host = actor.any_host();
     let (is_last, is_same) = (actor.random.random_bool(0.5), actor.random.random_bool(0.7));
+    // Without a sequence number, another body would be a new request.
+    let is_same = is_same || actor.client.deduplicates();
     let which = if is_last { acked.len() - 1 } else { actor.random.random_range(0..acked.len()) };
     let Acked { sequence, events: count, body } = &acked[which];
     let (sequence, count) = (*sequence, *count);
@@ -125,7 +131,12 @@ async fn send_again(actor: &mut Actor, producer: &str, acked: &VecDeque<Acked>) 
     let Ok(answer) = actor.client.post(&host, Some((producer, sequence)), body).await else { return };
     match answer.status {
         status if may_try_again(status) => {}
-        200 if is_same => actor.shared.report(check_repeat(count, &answer.body)),
+        200 if is_same => {
+            actor.shared.report(check_repeat(count, &answer.body));
+            if actor.client.deduplicates() {
+                coverage::reached("body_was_duplicate");
+            }
+        }
         status if !is_same => actor.shared.report(check_reused_sequence(status, &answer.body)),
         status => {
             let detail = format!("a repeated request returned {status} {}", answer.body);

@@ -64,6 +64,7 @@ pub struct Settings {
     #[schema(example = "400d")]
     pub retention: String,
     /// The retention for apps whose names start with a prefix. If several prefixes match, the longest one wins.
+    /// It is required even if it is empty, so that a request cannot delete these rules by accident.
     #[schema(example = json!({"staging-": "7d"}))]
     pub retention_by_prefix: BTreeMap<String, String>,
     /// The time resolution. With `15m`, hours that get their first event after the change also have 15-minute windows.

@@ -19,6 +19,24 @@ pub struct Account {
     events: Option<Mutex<Bucket>>,
     new_apps: Option<Mutex<Bucket>>,
     bytes: AtomicU64,
+    requests: AtomicU64,
+}
+
+/// A request that counts towards its key's requests in progress until this is dropped.
+#[derive(Debug)]
+pub struct InProgress(Arc<Account>);
+
+impl InProgress {
+    /// The name of the request's key.
+    pub fn key_name(&self) -> &str {
+        &self.0.name
+    }
+}
+
+impl Drop for InProgress {
+    fn drop(&mut self) {
+        self.0.requests.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Why a request may not go on. Nothing of this attempt was stored.
@@ -74,14 +92,25 @@ pub enum Denied {
 }
 
 impl Account {
-    pub(crate) fn new(name: &str, key: Key) -> Account {
+    /// Creates the account of a key that has used nothing yet.
+    pub fn new(name: &str, key: Key) -> Account {
         let bucket = |size: Option<u64>, period| size.map(|size| Mutex::new(Bucket::new(size, period)));
         let events = bucket(key.quota.events_per_second, Duration::from_secs(1));
         let new_apps = bucket(key.quota.new_apps_per_hour, Duration::from_hours(1));
-        Account { name: name.to_owned(), key, events, new_apps, bytes: AtomicU64::new(0) }
+        Account { name: name.to_owned(), key, events, new_apps, bytes: AtomicU64::new(0), requests: AtomicU64::new(0) }
     }
 
-    /// Whether handlers have anything to check.
+    /// Counts a request, unless the key already has `requests_max` in progress.
+    pub fn begin_request(self: &Arc<Self>, requests_max: u64) -> Result<InProgress, Denied> {
+        let others = self.requests.fetch_add(1, Ordering::Relaxed);
+        let request = InProgress(self.clone());
+        if others >= requests_max {
+            return Err(self.over(format!("{requests_max} requests in progress"), Duration::from_secs(1)));
+        }
+        Ok(request)
+    }
+
+    /// Whether the key has a scope or a quota.
     pub fn is_limited(&self) -> bool {
         !self.key.apps.is_all() || self.key.quota != Quota::default()
     }
@@ -107,12 +136,19 @@ pub struct RequestQuota {
     account: Option<Arc<Account>>,
     /// Its share of the key's bytes in flight, given back when it is dropped.
     bytes: u64,
+    /// Charged when it is dropped. Any earlier, and the request would exceed the quota with its own valid lines at every attempt.
+    rejected_lines: AtomicU64,
 }
 
 impl RequestQuota {
     /// That of a request with this key.
     pub fn of(account: Option<Arc<Account>>) -> RequestQuota {
-        RequestQuota { account, bytes: 0 }
+        RequestQuota { account, bytes: 0, rejected_lines: AtomicU64::new(0) }
+    }
+
+    /// The name of its key, if it has one.
+    pub fn key_name(&self) -> Option<&str> {
+        self.account.as_ref().map(|account| account.name.as_str())
     }
 
     /// The apps that it may touch; `None` for all.
@@ -142,6 +178,11 @@ impl RequestQuota {
         if let Some(bucket) = self.account.as_ref().and_then(|account| account.events.as_ref()) {
             lock(bucket).refund(events);
         }
+    }
+
+    /// Counts rejected lines like events, because they cost as much to parse. This delays the key's next requests, not this one.
+    pub fn count_rejected_lines(&self, lines: u64) {
+        self.rejected_lines.fetch_add(lines, Ordering::Relaxed);
     }
 
     /// Whether its new apps are counted.
@@ -176,6 +217,12 @@ impl RequestQuota {
         Err(denied)
     }
 
+    /// Whether its key holds more than `bytes_max`, of which other requests hold a part.
+    pub fn key_holds_more_than(&self, bytes_max: u64) -> bool {
+        let held = self.account.as_ref().map_or(0, |account| account.bytes.load(Ordering::Relaxed));
+        held > bytes_max.max(self.bytes)
+    }
+
     /// Gives back bytes that it held.
     pub fn release(&mut self, bytes: u64) {
         if let Some(account) = &self.account {
@@ -187,6 +234,9 @@ impl RequestQuota {
 
 impl Drop for RequestQuota {
     fn drop(&mut self) {
+        if let Some(bucket) = self.account.as_ref().and_then(|account| account.events.as_ref()) {
+            lock(bucket).charge(*self.rejected_lines.get_mut());
+        }
         self.release(self.bytes);
     }
 }
@@ -200,6 +250,26 @@ pub(crate) mod tests {
         let (hash, rights) = (SecretHash::of(b""), [].into());
         let key = Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
         Some(Arc::new(Account::new("key", key)))
+    }
+
+    #[test]
+    fn a_key_has_a_limited_number_of_requests_in_progress() {
+        let account = account(Quota::default()).unwrap();
+        let first = account.begin_request(1).unwrap();
+        assert!(matches!(account.begin_request(1), Err(Denied::OverQuota { .. })));
+        drop(first);
+        assert!(account.begin_request(1).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejected_lines_use_up_the_quota_of_events() {
+        let account = account(Quota { events_per_second: Some(10), ..Quota::default() });
+        let request = RequestQuota::of(account.clone());
+        request.count_rejected_lines(108);
+        assert_eq!(request.count_events(1), Ok(()), "only later requests wait");
+        drop(request);
+        let request = RequestQuota::of(account);
+        assert!(matches!(request.count_events(1), Err(Denied::OverQuota { wait, .. }) if wait.as_secs() == 10));
     }
 
     #[test]

@@ -41,15 +41,25 @@ impl Bucket {
         self.check(1.0).map(|()| self.level -= count as f64)
     }
 
+    /// Takes `count`, however few there are.
+    pub fn charge(&mut self, count: u64) {
+        self.refill();
+        self.level -= count as f64;
+    }
+
     /// Gives back what was taken in vain.
     pub fn refund(&mut self, count: u64) {
         self.level = (self.level + count as f64).min(self.size);
     }
 
-    fn check(&mut self, needed: f64) -> Result<(), Duration> {
+    fn refill(&mut self) {
         let now = Instant::now();
         self.level = (self.level + self.size * (now - self.at).div_duration_f64(self.period)).min(self.size);
         self.at = now;
+    }
+
+    fn check(&mut self, needed: f64) -> Result<(), Duration> {
+        self.refill();
         match needed <= self.level {
             true => Ok(()),
             false => Err(self.period.mul_f64((needed - self.level) / self.size)),

@@ -2,6 +2,7 @@
 
 use super::cluster_view::NodeNames;
 use super::connection::timeout;
+use super::escape::escaped_lines;
 use super::failure::{Exit, Failure, Outcome};
 use super::process::tell;
 use cluster::environment::{Entropy as _, SystemEntropy};
@@ -36,13 +37,18 @@ impl Confirmation {
                 format!("this would permanently erase {}; add --yes to confirm", amount(found)),
             ));
         }
-        let _ = write!(io::stderr(), "Permanently erase {}? [y/N] ", amount(found));
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer).map_err(|error| Failure::io("reading the confirmation", &error))?;
-        match answer.trim().to_lowercase().as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err(Failure::new(Exit::Failed, "canceled; nothing was changed")),
-        }
+        ask(&format!("Permanently erase {}?", amount(found)))
+    }
+}
+
+/// Fails unless the user answers this question with yes.
+pub fn ask(question: &str) -> Outcome {
+    let _ = write!(io::stderr(), "{} [y/N] ", escaped_lines(question));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).map_err(|error| Failure::io("reading the confirmation", &error))?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::new(Exit::Failed, "canceled; nothing was changed")),
     }
 }
 

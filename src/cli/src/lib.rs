@@ -11,6 +11,7 @@ pub mod cluster_view;
 pub mod commands;
 mod confirm;
 pub mod connection;
+mod escape;
 pub mod failure;
 pub mod help;
 pub mod output;

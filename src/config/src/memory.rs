@@ -1,4 +1,4 @@
-//! How `memory_max` is divided. What is not given out here is for the program, the log's buffers, connections and the allocator.
+//! The budgets that follow from `memory_max`. They add up to more than it, because they are rarely full at the same time.
 
 use super::settings::Config;
 
@@ -6,6 +6,11 @@ impl Config {
     /// The defaults of a node with this much memory.
     pub(crate) fn within(memory_max: usize) -> Config {
         Config { memory_max, inflight_bytes_max: memory_max / 2, cache_bytes: memory_max / 8, ..Config::default() }
+    }
+
+    /// Bytes of running queries and their unread responses.
+    pub fn query_bytes(&self) -> usize {
+        self.memory_max / 2
     }
 
     /// Bytes of the store's page cache. The operating system caches its file as well.

@@ -1,6 +1,7 @@
 //! One setting: its spellings, and how its value is read and described.
 
 use super::settings::Config;
+use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
 use std::ops::RangeInclusive;
@@ -32,6 +33,7 @@ pub(crate) enum Kind {
     File(fn(&mut Config) -> &mut String),
     Secret(fn(&mut Config) -> &mut Option<Secret>),
     Switch(fn(&mut Config) -> &mut bool),
+    LogFormat(fn(&mut Config) -> &mut LogFormat),
     Dialled(fn(&mut Config) -> &mut String),
     Address(fn(&mut Config) -> &mut String),
     Addresses(fn(&mut Config) -> &mut Vec<String>),
@@ -64,6 +66,7 @@ impl Setting {
             }
             Kind::Secret(_) => String::new(),
             Kind::Switch(field) => field(&mut config).to_string(),
+            Kind::LogFormat(field) => field(&mut config).name().to_owned(),
             Kind::Count(field, _) => field(&mut config).to_string(),
             Kind::Addresses(field) | Kind::Origins(field) => field(&mut config).join(","),
             Kind::Duration(field, _) => format_duration(*field(&mut config)),
@@ -86,6 +89,7 @@ impl Setting {
                 format!("a secret of at least {SECRET_LENGTH_MIN} printable ASCII characters, without spaces")
             }
             Kind::Switch(_) => "`true` or `false`".into(),
+            Kind::LogFormat(_) => "`text` or `json`".into(),
             Kind::Dialled(_) => "`host:port`".into(),
             Kind::Count(_, range) => format!("an integer from {} to {}", range.start(), range.end()),
             Kind::Address(_) => "`host:port` (port 0 selects a free port)".into(),
@@ -109,6 +113,7 @@ impl Setting {
             Kind::File(_) => "FILE",
             Kind::Secret(_) => "SECRET",
             Kind::Switch(_) => "BOOL",
+            Kind::LogFormat(_) => "FORMAT",
             Kind::Dialled(_) | Kind::Address(_) | Kind::Addresses(_) => "HOST:PORT",
             Kind::Origins(_) => "ORIGIN",
             Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
@@ -170,6 +175,9 @@ impl Setting {
                 *field(config) = Some(is_secret.then(|| Secret::new(text))?);
             }
             Kind::Switch(field) => *field(config) = text.parse().ok()?,
+            Kind::LogFormat(field) => {
+                *field(config) = [LogFormat::Text, LogFormat::Json].into_iter().find(|format| format.name() == text)?;
+            }
             Kind::Dialled(field) => *field(config) = member_address(text).ok()?,
             Kind::Count(field, range) => *field(config) = within(text.parse().ok()?, range)?,
             Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,

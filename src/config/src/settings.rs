@@ -4,6 +4,7 @@
 //! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/reference/configuration.md` and the help texts.
 
+use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use std::time::Duration;
@@ -97,6 +98,8 @@ pub struct Config {
     pub threads: u16,
     /// Which messages are logged, in the syntax of `RUST_LOG`.
     pub log_filter: String,
+    /// How log messages are written.
+    pub log_format: LogFormat,
 }
 
 impl Default for Config {
@@ -145,6 +148,7 @@ impl Default for Config {
             cache_bytes: 64 << 20,
             threads: 0,
             log_filter: crate::telemetry::FILTER_DEFAULT.into(),
+            log_format: LogFormat::Text,
         }
     }
 }

@@ -264,9 +264,9 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "memory_max",
         what: "Memory budget from which the node sizes its caches and buffers, regardless of how many rollups it \
-               stores. Imports are slowed down to stay within the budget. This is not a hard limit: the node uses more \
-               if all request and response buffers are full at the same time. Increase it if more than 100,000 apps \
-               are active.",
+               stores. Imports are slowed down to stay within the budget, and all queries share half of it. This is \
+               not a hard limit: the node uses more if all request and response buffers are full at the same time. \
+               Increase it if more than 100,000 apps are active.",
         why: "The default holds the current hour of 100,000 apps. With more apps, a larger budget avoids flushing them \
               at every checkpoint.",
         empty_default: "",
@@ -428,5 +428,14 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Text(|config| &mut config.log_filter),
+    },
+    Setting {
+        name: "log_format",
+        what: "Format of the log. With `json`, every line on stderr is one JSON object with the fields `timestamp`, \
+               `level`, `message` and `target`, followed by the fields of the message.",
+        why: "",
+        empty_default: "",
+        is_basic: false,
+        kind: Kind::LogFormat(|config| &mut config.log_format),
     },
 ];

@@ -4,6 +4,7 @@
 //! history of each log entry is included only if the filter names it (`history=debug`).
 
 use std::io::IsTerminal;
+use tracing::Dispatch;
 use tracing_subscriber::EnvFilter;
 
 /// The default filter: Hourmark's messages at `info` and above, and warnings from libraries other than openraft.
@@ -38,6 +39,25 @@ const MOVED_TARGETS: &[(&str, &str)] = &[
     ("cluster::steward", "cluster::control::controller"),
 ];
 
+/// How log messages are written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+impl LogFormat {
+    /// Its value in the setting `log_format`.
+    pub fn name(self) -> &'static str {
+        match self {
+            LogFormat::Text => "text",
+            LogFormat::Json => "json",
+        }
+    }
+}
+
 /// The filter is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error("invalid log filter {filter:?}")]
@@ -50,18 +70,22 @@ pub struct Error {
 ///
 /// A second call has no effect: the first subscriber of a process stays.
 pub fn start(filter: &str) -> Result<(), Error> {
+    start_as(LogFormat::Text, filter)
+}
+
+/// Like [`start`], in any format.
+pub fn start_as(format: LogFormat, filter: &str) -> Result<(), Error> {
     let env_filter =
         EnvFilter::builder().parse(directives(filter)).map_err(|source| Error { filter: filter.to_owned(), source })?;
-    let subscriber = tracing_subscriber::fmt()
-        .compact()
-        .with_env_filter(env_filter)
-        .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(std::io::stderr)
-        // Otherwise, logging would panic when nobody reads stderr any more.
-        .log_internal_errors(false)
-        .finish();
+    // Without `log_internal_errors(false)`, logging would panic when nobody reads stderr any more.
+    let builder =
+        tracing_subscriber::fmt().with_env_filter(env_filter).with_writer(std::io::stderr).log_internal_errors(false);
+    let subscriber = match format {
+        LogFormat::Text => Dispatch::new(builder.compact().with_ansi(std::io::stderr().is_terminal()).finish()),
+        LogFormat::Json => Dispatch::new(builder.json().flatten_event(true).with_span_list(false).finish()),
+    };
     // An error means that there is a subscriber already.
-    let _ = tracing::subscriber::set_global_default(subscriber);
+    let _ = tracing::dispatcher::set_global_default(subscriber);
     Ok(())
 }
 

@@ -31,10 +31,16 @@ struct Used {
 /// How often the batcher of a partition that does not answer checks whether the budget is nearly used up.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The part of a budget that one API key may use. The rest, by default two bodies of the largest size, is left for other keys. The
+/// part exceeds the three quarters at which [`Admission::excess`] begins, so that also works if all events come with one key.
+pub fn key_share(budget: u64) -> u64 {
+    budget - budget / 8
+}
+
 /// A budget is used up: try again later.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Overloaded {
-    /// The node's.
+    /// The node's, or the share of it that one key may use.
     #[error("this node has reached its limit of events in flight")]
     Node,
     /// That of the request's key.
@@ -125,7 +131,11 @@ impl Permit {
     pub fn grow(&mut self, bytes: usize) -> Result<(), Overloaded> {
         let bytes = bytes as u64;
         self.allowance.hold(bytes).map_err(Overloaded::Key)?;
-        self.budget.acquire(bytes, 0).inspect_err(|_| self.allowance.release(bytes))?;
+        let acquired = match self.allowance.key_holds_more_than(key_share(self.budget.bytes_max)) {
+            true => Err(Overloaded::Node),
+            false => self.budget.acquire(bytes, 0),
+        };
+        acquired.inspect_err(|_| self.allowance.release(bytes))?;
         self.bytes += bytes;
         Ok(())
     }

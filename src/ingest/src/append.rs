@@ -24,6 +24,11 @@ pub trait Append: Send + Sync + 'static {
         None
     }
 
+    /// Whether all replicas of the log can recognise a request by its body.
+    fn identifies_bodies(&self) -> bool {
+        false
+    }
+
     /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
     /// ([`hourmark_model::domain::DedupResults`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
     /// bytes until the deadline; an entry counts once however often it is appended.

@@ -10,6 +10,7 @@
 //!
 //! `intake/delivery.rs` describes the protocol and its invariants.
 
+mod body_identity;
 mod delivery;
 mod translate;
 
@@ -25,8 +26,8 @@ use super::{authorization, body};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 use delivery::Delivery;
-use hourmark_auth::Denied;
-use hourmark_metrics::IngestMetrics;
+use hourmark_auth::{Denied, Workers};
+use hourmark_metrics::{IngestMetrics, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::Token;
 use hourmark_readers::{Encoding, Expired, Rejections};
@@ -118,6 +119,9 @@ pub enum Error {
     /// A partition remembers as many producers as it can. Events of other partitions may count; trying again is safe.
     #[error("too many producers were active recently")]
     TooManyProducers,
+    /// Some nodes cannot identify a request by its body yet; nothing was stored.
+    #[error("deduplicate=true requires feature level 4, and nothing was stored")]
+    CannotDeduplicate,
     /// Not all events are known to be durable: the outcome is unknown.
     #[error(transparent)]
     Append(#[from] AppendError),
@@ -135,6 +139,8 @@ struct Shared {
     settings: Settings,
     metrics: IngestMetrics,
     admission: Admission,
+    /// Decompress and parse large bodies. Queries have workers of their own.
+    workers: Workers,
     buffers: BufferPool,
     builders: BuilderPool,
     /// Identifies this process in the entries that it appends.
@@ -157,6 +163,7 @@ impl Intake {
             environment: environment.clone(),
             append,
             settings,
+            workers: Workers::new(&environment.tasks, Resource::WriteCpu, &metrics.overload),
             metrics,
             admission,
             buffers: BufferPool::default(),
@@ -223,7 +230,11 @@ impl Intake {
             return self.shared.decompress(body, permit);
         }
         let shared = self.shared.clone();
-        Box::pin(self.shared.environment.tasks.in_turn(move || shared.decompress(body, permit))).await
+        Box::pin(async {
+            let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
+            worker.run(move || shared.decompress(body, permit)).await
+        })
+        .await
     }
 
     /// Reads and hashes a decompressed body, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
@@ -232,12 +243,18 @@ impl Intake {
         body: Body,
         limits: TimeLimits,
         slots: Arc<[PartitionId]>,
+        permit: &Arc<Permit>,
     ) -> Result<(Request, u64), BatchTooLarge> {
         if body.bytes.len() <= INLINE_BYTES_MAX {
-            return self.shared.read(&body, limits, &slots);
+            return self.shared.read(&body, limits, &slots, permit);
         }
         let shared = self.shared.clone();
-        Box::pin(self.shared.environment.tasks.in_turn(move || shared.read(&body, limits, &slots))).await
+        Box::pin(async {
+            let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
+            let permit = permit.clone();
+            worker.run(move || shared.read(&body, limits, &slots, &permit)).await
+        })
+        .await
     }
 
     /// The time since 1970 that event times are judged by.
@@ -276,7 +293,13 @@ impl Shared {
         Ok((Body { format, encoding: Encoding::Identity, bytes, is_strict }, permit))
     }
 
-    fn read(&self, body: &Body, limits: TimeLimits, slots: &[PartitionId]) -> Result<(Request, u64), BatchTooLarge> {
+    fn read(
+        &self,
+        body: &Body,
+        limits: TimeLimits,
+        slots: &[PartitionId],
+        permit: &Permit,
+    ) -> Result<(Request, u64), BatchTooLarge> {
         assert_eq!(body.encoding, Encoding::Identity, "only a decompressed body can be read");
         let mut hasher = Xxh3Default::new();
         let on_block = &mut |block: &[u8]| hasher.update(block);
@@ -285,6 +308,8 @@ impl Shared {
         let request = self
             .builders
             .with(|builder| Request::read_with(builder, &body.bytes, body.format, limits, expired, slots, on_block))?;
+        // Counted here, because the client may hang up or be rejected before it gets a receipt.
+        permit.allowance().count_rejected_lines(request.rejections.count);
         hasher.update(body.format.hash_suffix());
         Ok((request, hasher.digest()))
     }

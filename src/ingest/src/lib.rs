@@ -24,7 +24,7 @@ mod request;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use admission::{Overloaded, Permit};
+pub use admission::{Overloaded, Permit, key_share};
 pub use append::{Append, AppendError};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError};

@@ -136,6 +136,10 @@ impl Partition {
 
 #[async_trait]
 impl Append for FakeLog {
+    fn identifies_bodies(&self) -> bool {
+        true
+    }
+
     fn slots(&self) -> Arc<[PartitionId]> {
         (0..SLOTS).map(|slot| PartitionId(slot % PARTITIONS)).collect()
     }

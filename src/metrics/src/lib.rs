@@ -8,25 +8,23 @@
 
 mod access;
 mod exposition;
+mod gauges;
+mod overload;
 mod rejections;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;
+pub use gauges::{GaugeCollector, Gauges, MemberGauges, PartitionGauges};
+pub use overload::{Overload, Resource};
 pub use rejections::RejectionCounts;
 
-use cluster_base::environment::lock;
-use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::{ConstCounter, Counter};
-use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use std::collections::BTreeMap;
-use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 
 /// A gauge that is never negative.
 pub type Level = Gauge<u64, AtomicU64>;
@@ -44,6 +42,8 @@ pub struct Metrics {
     pub query: QueryMetrics,
     /// Keys and certificates.
     pub access: AccessMetrics,
+    /// The HTTP server.
+    pub http: HttpMetrics,
     /// Figures that are read when they are asked for.
     pub board: GaugeCollector,
     registry: Arc<Registry>,
@@ -72,6 +72,8 @@ pub struct IngestMetrics {
     pub clock_skew: Counter,
     /// Time from an entry's first append to its answer, retries included.
     pub append_seconds: Histogram,
+    /// Shared resources that were used up.
+    pub overload: Overload,
 }
 
 /// Aggregating events into rollups.
@@ -123,6 +125,21 @@ pub struct QueryMetrics {
     pub cache_bytes: Level,
     /// Time from a question to its answer.
     pub answer_seconds: Histogram,
+    /// Bytes that queries and their unread responses have reserved.
+    pub memory_bytes: Level,
+    /// Shared resources that were used up.
+    pub overload: Overload,
+}
+
+/// The HTTP server.
+#[derive(Clone, Default)]
+pub struct HttpMetrics {
+    /// Open connections.
+    pub connections: Level,
+    /// Their limit.
+    pub connections_max: Level,
+    /// Shared resources that were used up.
+    pub overload: Overload,
 }
 
 impl Metrics {
@@ -130,16 +147,16 @@ impl Metrics {
     pub fn new() -> Metrics {
         let mut registry = Registry::with_prefix("hourmark");
         let board = GaugeCollector::default();
-        let metrics = (
-            IngestMetrics::register(registry.sub_registry_with_prefix("ingest")),
-            AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate")),
-            StoreMetrics::register(registry.sub_registry_with_prefix("store")),
-            QueryMetrics::register(registry.sub_registry_with_prefix("query")),
-        );
-        let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"));
+        let overload = Overload::default();
+        let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"), &overload);
+        let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
+        let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
+        let query = QueryMetrics::register(registry.sub_registry_with_prefix("query"), &overload);
+        let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"), &overload);
+        let http = HttpMetrics::register(registry.sub_registry_with_prefix("http"), &overload);
+        registry.register_collector(Box::new(overload));
         registry.register_collector(Box::new(board.clone()));
-        let (ingest, aggregate, store, query) = metrics;
-        Metrics { ingest, aggregate, store, query, access, board, registry: Arc::new(registry) }
+        Metrics { ingest, aggregate, store, query, access, http, board, registry: Arc::new(registry) }
     }
 
     /// Formats all metrics for `/metrics`.
@@ -195,8 +212,9 @@ fn timing(registry: &mut Registry, name: &str, help: &str) -> Histogram {
 }
 
 impl IngestMetrics {
-    fn register(registry: &mut Registry) -> IngestMetrics {
+    fn register(registry: &mut Registry, overload: &Overload) -> IngestMetrics {
         IngestMetrics {
+            overload: overload.clone(),
             requests: counter(registry, "requests", "Ingest requests that received a response, with any status"),
             refused: counter(registry, "refused", "Ingest requests rejected with status 429 or 503"),
             accepted: counter(registry, "events_accepted", "Events stored durably and counted"),
@@ -258,7 +276,7 @@ impl StoreMetrics {
 }
 
 impl QueryMetrics {
-    fn register(registry: &mut Registry) -> QueryMetrics {
+    fn register(registry: &mut Registry, overload: &Overload) -> QueryMetrics {
         QueryMetrics {
             requests: counter(registry, "requests", "Queries received"),
             unavailable: counter(registry, "unavailable", "Queries that returned status 503"),
@@ -271,122 +289,20 @@ impl QueryMetrics {
             ),
             cache_bytes: byte_level(registry, "cache", "Bytes of cached rollups"),
             answer_seconds: timing(registry, "answer", "Query latency"),
+            memory_bytes: byte_level(registry, "memory", "Memory reserved by queries and their unread responses"),
+            overload: overload.clone(),
         }
     }
 }
 
-/// The state of a node and its partitions at one moment.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Gauges {
-    /// Bytes of the entries that this node's write-ahead log holds for its partitions.
-    pub log_bytes: u64,
-    /// Bytes of all files of the node.
-    pub disk_bytes: u64,
-    /// Number of batches written to the log since the start: each takes one write and one fsync.
-    pub log_fsyncs: u64,
-    /// Total time of these, in seconds.
-    pub log_fsync_seconds: f64,
-    /// Attempts at appends that were repeated since the start.
-    pub append_retries: u64,
-    /// By partition.
-    pub partitions: BTreeMap<u16, PartitionGauges>,
-}
-
-/// The state of a partition on this node.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PartitionGauges {
-    /// Whether this node leads it.
-    pub is_leader: bool,
-    /// Raft's term.
-    pub term: u64,
-    /// The newest committed offset that this node knows.
-    pub commit_offset: u64,
-    /// The newest offset whose events are in this node's stored rollups.
-    pub consumed_offset: u64,
-    /// Events applied on this node that are not in stored rollups yet.
-    pub lag_events: u64,
-    /// Age of the oldest of them, in ms.
-    pub lag_ms: u64,
-    /// Quarantined entries of this partition.
-    pub quarantined: u64,
-}
-
-/// Shows the figures of the last call of [`GaugeCollector::show`].
-#[derive(Debug, Clone, Default)]
-pub struct GaugeCollector(Arc<Mutex<Gauges>>);
-
-impl GaugeCollector {
-    /// Replaces the figures.
-    pub fn show(&self, figures: Gauges) {
-        *lock(&self.0) = figures;
-    }
-}
-
-impl Collector for GaugeCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let figures = lock(&self.0).clone();
-        let log_bytes = ConstGauge::new(figures.log_bytes);
-        let help = "Bytes of entries in the write-ahead log, for partitions of which this node has a replica";
-        log_bytes.encode(encoder.encode_descriptor("log", help, Some(&Unit::Bytes), MetricType::Gauge)?)?;
-        let disk_bytes = ConstGauge::new(figures.disk_bytes);
-        let help = "Size of all files in the data directory";
-        disk_bytes.encode(encoder.encode_descriptor("disk", help, Some(&Unit::Bytes), MetricType::Gauge)?)?;
-        let fsyncs = ConstCounter::new(figures.log_fsyncs);
-        let help = "Fsyncs of the write-ahead log";
-        fsyncs.encode(encoder.encode_descriptor("log_fsyncs", help, None, MetricType::Counter)?)?;
-        let fsync_seconds = ConstCounter::new(figures.log_fsync_seconds);
-        let help = "Time spent writing and fsyncing the write-ahead log";
-        let unit = Some(&Unit::Seconds);
-        fsync_seconds.encode(encoder.encode_descriptor("log_fsync", help, unit, MetricType::Counter)?)?;
-        let append_retries = ConstCounter::new(figures.append_retries);
-        let help = "Appends retried after an error or a timeout";
-        append_retries.encode(encoder.encode_descriptor(
-            "ingest_append_retries",
-            help,
-            None,
-            MetricType::Counter,
-        )?)?;
-        for (name, unit, help, figure) in PARTITION_GAUGES {
-            let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
-            for (partition, figures) in &figures.partitions {
-                encode_labelled(&mut family, *partition, figure(figures))?;
-            }
+impl HttpMetrics {
+    fn register(registry: &mut Registry, overload: &Overload) -> HttpMetrics {
+        HttpMetrics {
+            connections: level(registry, "connections", "Open HTTP connections"),
+            connections_max: level(registry, "connections_max", "Limit of open HTTP connections"),
+            overload: overload.clone(),
         }
-        Ok(())
     }
-}
-
-type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionGauges) -> f64);
-
-/// The gauges of each partition, with the label `partition`.
-const PARTITION_GAUGES: [PartitionGauge; 7] = [
-    (
-        "partition_is_leader",
-        None,
-        "1 if this node leads the partition, otherwise 0. A leader that has lost its majority can still report 1",
-        |figures| f64::from(u8::from(figures.is_leader)),
-    ),
-    ("partition_term", None, "Raft term, which increases with each election", |figures| figures.term as f64),
-    ("partition_commit_offset", None, "Newest committed offset that this node knows", |figures| {
-        figures.commit_offset as f64
-    }),
-    ("partition_consumed_offset", None, "Newest offset whose events are in this node's stored rollups", |figures| {
-        figures.consumed_offset as f64
-    }),
-    ("partition_lag_events", None, "Events that are in the log but not yet in stored rollups", |figures| {
-        figures.lag_events as f64
-    }),
-    (
-        "partition_lag",
-        Some(Unit::Seconds),
-        "Age of the oldest event that is in the log but not yet in stored rollups",
-        |figures| figures.lag_ms as f64 / 1e3,
-    ),
-    ("partition_quarantined", None, "Quarantined entries in the partition", |figures| figures.quarantined as f64),
-];
-
-fn encode_labelled(family: &mut MetricEncoder<'_>, partition: u16, figure: f64) -> fmt::Result {
-    ConstGauge::new(figure).encode(family.encode_family(&[("partition", partition)])?)
 }
 
 #[cfg(test)]
@@ -420,7 +336,9 @@ mod tests {
     }
 
     /// The headings of the table in the metrics reference, each with the second words of its metrics' names.
-    const SECTIONS: [(&str, &[&str]); 6] = [
+    const SECTIONS: [(&str, &[&str]); 8] = [
+        ("Cluster", &["cluster"]),
+        ("Node", &["node", "http"]),
         ("Ingest", &["ingest"]),
         ("Aggregation", &["aggregate"]),
         ("Partitions", &["partition"]),
@@ -428,6 +346,16 @@ mod tests {
         ("Queries", &["query"]),
         ("Security", &["access"]),
     ];
+
+    fn with_every_series() -> Gauges {
+        Gauges {
+            memory_bytes: Some(0),
+            disk_free_bytes: Some(0),
+            members: [(1, MemberGauges::default())].into(),
+            partitions: [(0, PartitionGauges::default())].into(),
+            ..Gauges::default()
+        }
+    }
 
     /// Converts the lines of one metric, starting after `# HELP `, to a row of the table.
     fn table_row(metric: &str) -> String {
@@ -444,7 +372,7 @@ mod tests {
     fn reference_table_equals_the_registry() {
         const HEADER: &str = "| Metric | Type | Description |\n|---|---|---|\n";
         let metrics = Metrics::new();
-        metrics.board.show(Gauges { partitions: [(0, PartitionGauges::default())].into(), ..Gauges::default() });
+        metrics.board.show(with_every_series());
         let text = metrics.text(Exposition::Prometheus);
         let mut rows: Vec<String> = text.split("# HELP ").skip(1).map(table_row).collect();
         let mut table = HEADER.to_owned();
@@ -470,7 +398,7 @@ mod tests {
     #[test]
     fn metrics_that_the_documentation_names_exist() {
         let metrics = Metrics::new();
-        metrics.board.show(Gauges { partitions: [(0, PartitionGauges::default())].into(), ..Gauges::default() });
+        metrics.board.show(with_every_series());
         let text = metrics.text(Exposition::Prometheus);
         let is_of_a_name = |letter: char| letter == '_' || letter.is_ascii_alphanumeric();
         let mut found = 0;

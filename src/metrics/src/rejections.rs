@@ -6,11 +6,11 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
-/// Series that name an app, since the node's start. Further refusals count under their reason alone.
+/// Series that name an app. Further refusals count under their reason alone.
 const NAMED_MAX: usize = 200;
 
 /// The counters. Clones share them.
@@ -23,6 +23,8 @@ struct Counts {
     by_app_and_reason: BTreeMap<(String, String), u64>,
     /// How many of them name an app.
     named: usize,
+    /// The apps with a series that has grown since the last [`RejectionCounts::forget_idle_apps`].
+    active: BTreeSet<String>,
 }
 
 impl RejectionCounts {
@@ -40,7 +42,24 @@ impl RejectionCounts {
         if !app.is_empty() && !counts.by_app_and_reason.contains_key(&labels) {
             if counts.named < NAMED_MAX { counts.named += 1 } else { labels.0.clear() }
         }
+        if !counts.active.contains(&labels.0) {
+            counts.active.insert(labels.0.clone());
+        }
         *counts.by_app_and_reason.entry(labels).or_default() += count;
+    }
+
+    /// Removes the series of the apps that `is_selected` accepts.
+    pub fn forget_apps(&self, is_selected: impl Fn(&str) -> bool) {
+        let mut counts = lock(&self.0);
+        counts.by_app_and_reason.retain(|(app, _), _| app.is_empty() || !is_selected(app));
+        counts.active.retain(|app| !is_selected(app));
+        counts.named = counts.by_app_and_reason.keys().filter(|(app, _)| !app.is_empty()).count();
+    }
+
+    /// Removes the series of the apps that have had no rejected lines since the previous call.
+    pub fn forget_idle_apps(&self) {
+        let active = std::mem::take(&mut lock(&self.0).active);
+        self.forget_apps(|app| !active.contains(app));
     }
 }
 
@@ -61,6 +80,21 @@ impl Collector for RejectionCounts {
 mod tests {
     use super::NAMED_MAX;
     use crate::{Exposition, Metrics};
+
+    #[test]
+    fn erased_and_idle_apps_lose_their_series_and_make_room_for_others() {
+        let metrics = Metrics::new();
+        let rejections = &metrics.ingest.rejections;
+        let is_shown = |app: &str| metrics.text(Exposition::Prometheus).contains(&format!("app_id=\"{app}\""));
+        (0..NAMED_MAX).for_each(|app| rejections.add(&format!("app-{app}"), "negative", 1));
+        rejections.forget_apps(|app| app == "app-0");
+        rejections.add("new", "negative", 1);
+        assert_eq!(["app-0", "app-1", "new", ""].map(is_shown), [false, true, true, true]);
+        rejections.forget_idle_apps();
+        rejections.add("new", "negative", 1);
+        rejections.forget_idle_apps();
+        assert_eq!(["app-1", "new", ""].map(is_shown), [false, true, true]);
+    }
 
     #[test]
     fn any_number_of_apps_makes_a_bounded_number_of_series() {

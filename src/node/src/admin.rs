@@ -4,10 +4,10 @@ use super::exposure::Exposure;
 use super::settings::ClusterSettings;
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::environment::Environment;
+use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
 use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
-use hourmark_metrics::{Gauges, PartitionGauges};
+use hourmark_metrics::{Gauges, MemberGauges, PartitionGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
@@ -35,6 +35,11 @@ pub struct NodeSource {
 }
 
 impl NodeSource {
+    async fn disk_usage(&self) -> Option<DiskUsage> {
+        let disk = self.environment.disk.clone();
+        self.environment.tasks.blocking(move || disk.usage()).await.ok()
+    }
+
     async fn read_quarantined(
         &self,
         partition: &PartitionState,
@@ -67,8 +72,7 @@ impl Source for NodeSource {
     }
 
     async fn disk_used_bytes(&self) -> Option<u64> {
-        let disk = self.environment.disk.clone();
-        self.environment.tasks.blocking(move || disk.usage()).await.ok().map(|usage| usage.used_bytes)
+        self.disk_usage().await.map(|usage| usage.used_bytes)
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -128,6 +132,10 @@ impl Source for NodeSource {
         self.cluster.drain_node(node, drains, deadline).await.map_err(|error| error.to_string())
     }
 
+    async fn missing_for_removal(&self, node: NodeId) -> Vec<NodeId> {
+        self.cluster.missing_for_removal(node).await.into_iter().collect()
+    }
+
     async fn remove_node(&self, node: NodeId) -> Result<bool, String> {
         let deadline = Instant::now() + DECISION_TIMEOUT;
         self.cluster.remove_node(node, deadline).await.map_err(|error| error.to_string())
@@ -139,7 +147,7 @@ impl Source for NodeSource {
 
     async fn figures(&self) -> Gauges {
         self.exposure.measure();
-        let disk_bytes = self.disk_used_bytes().await.unwrap_or(0);
+        let disk = self.disk_usage().await;
         let log = self.cluster.log_activity();
         let leaderships = self.cluster.leaderships().borrow().clone();
         let status = self.cluster.status();
@@ -148,6 +156,8 @@ impl Source for NodeSource {
             let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
             let figures = PartitionGauges {
                 is_leader: leaderships.contains_key(&partition.id),
+                has_leader: partition.leader.is_some(),
+                replicas_in_sync: partition.replicas.len() as u64,
                 term: partition.term.0,
                 commit_offset: number(partition.commit_offset),
                 consumed_offset: number(stored.consumed),
@@ -159,9 +169,15 @@ impl Source for NodeSource {
         });
         // The status has all partitions of the cluster, with their leaders' figures where this node has no replica.
         let held = status.partitions.iter().filter(|partition| self.cluster.replica(partition.id).is_some());
+        let member = |node: &cluster::NodeStatus| MemberGauges { name: node.name.clone(), is_alive: node.alive };
         Gauges {
+            members: status.nodes.iter().map(|node| (node.id.0, member(node))).collect(),
+            replicas_wanted: status.nodes.len().min(self.cluster.replication_factor().into()) as u64,
+            is_ready: self.cluster.ready().is_ok(),
+            memory_bytes: self.environment.tasks.resident_bytes(),
             log_bytes: held.map(|partition| partition.log_bytes).sum(),
-            disk_bytes,
+            disk_bytes: disk.as_ref().map_or(0, |disk| disk.used_bytes),
+            disk_free_bytes: disk.map(|disk| disk.free_bytes),
             log_fsyncs: log.syncs,
             log_fsync_seconds: log.sync_time.as_secs_f64(),
             append_retries: self.cluster.append_retries(),

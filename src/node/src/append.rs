@@ -7,6 +7,7 @@ use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::Expiry;
+use hourmark_model::format::LEVEL_BODY_IDENTITIES;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -29,6 +30,10 @@ impl Append for ClusterAppend {
 
     fn known_apps(&self) -> Option<&KnownApps> {
         Some(&self.apps)
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_BODY_IDENTITIES
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {

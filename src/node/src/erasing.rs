@@ -6,7 +6,8 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use futures::future::join_all;
-use hourmark_model::domain::{Expiry, Selection};
+use hourmark_metrics::RejectionCounts;
+use hourmark_model::domain::{Expiry, Hour, Selection};
 use hourmark_model::format::Command;
 use hourmark_store::Store;
 use std::sync::Arc;
@@ -21,18 +22,29 @@ const SCRUB_PAUSE_FACTOR: u32 = 50;
 /// But no longer than this: it is the time that erased data may stay in a file.
 const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(24);
 
+/// How often to check whether so much has expired that the store should be compacted. The check reads up to a quarter of the store,
+/// and sled reuses the space of expired rows in the meantime.
+const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_hours(24);
+
+/// A node does not learn of erasures in partitions of which it has no replica. So it removes the metrics of apps that have had no
+/// rejected lines for this long, which takes at most twice as long.
+const IDLE_APP_INTERVAL: Duration = Duration::from_hours(12);
+
 /// The parts of the node that this takes.
 pub struct ErasureTasks {
     pub cluster: Cluster,
     pub store: Store,
     pub commands: Arc<Commands>,
     pub settings: CurrentSettings,
+    /// The only metric that names apps.
+    pub rejections: RejectionCounts,
 }
 
 impl ErasureTasks {
     /// Starts the tasks. `scrub_pause`: the least time between two scrubs.
     pub fn start(self, environment: &Environment, scrub_pause: Duration) {
-        environment.tasks.spawn("sweep", sweep(self.store.clone()));
+        environment.tasks.spawn("sweep", sweep(self.store.clone(), self.rejections.clone()));
+        environment.tasks.spawn("compaction", compact(self.store.clone(), self.settings.clone()));
         environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
         environment.tasks.spawn("expiry", self.expire());
     }
@@ -57,10 +69,34 @@ impl ErasureTasks {
     }
 }
 
-async fn sweep(store: Store) {
+async fn sweep(store: Store, rejections: RejectionCounts) {
+    let mut idle_checked_at = Instant::now();
     loop {
         sleep(LOOK_INTERVAL).await;
-        store.sweep().await;
+        for selection in store.sweep().await {
+            rejections.forget_apps(|app| selection.next_hours(app, Hour(0)).is_some());
+        }
+        if idle_checked_at.elapsed() >= IDLE_APP_INTERVAL {
+            rejections.forget_idle_apps();
+            idle_checked_at = Instant::now();
+        }
+    }
+}
+
+/// Returns the space of expired rollups to the file system if it is worth a copy: after each change of the retention, and then daily.
+async fn compact(store: Store, settings: CurrentSettings) {
+    // The store checks by itself after a start.
+    let mut checked_revision = settings.expiry().map(|expiry| expiry.revision);
+    let mut checked_at = Instant::now();
+    loop {
+        sleep(LOOK_INTERVAL).await;
+        let Some(revision) = settings.expiry().map(|expiry| expiry.revision) else { continue };
+        let is_due = checked_revision != Some(revision) || checked_at.elapsed() >= COMPACTION_CHECK_INTERVAL;
+        if is_due && store.partitions().iter().all(|state| state.is_swept(revision)) {
+            store.compact().await;
+            checked_revision = Some(revision);
+            checked_at = Instant::now();
+        }
     }
 }
 

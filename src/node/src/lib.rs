@@ -39,10 +39,10 @@ use exposure::Exposure;
 use futures::future::BoxFuture;
 use host::ProductHost;
 use hourmark_aggregate::Aggregation;
-use hourmark_auth::KnownApps;
+use hourmark_auth::{KnownApps, Workers};
 use hourmark_config::Config;
 use hourmark_ingest::Intake;
-use hourmark_metrics::{Level, Metrics};
+use hourmark_metrics::{Level, Metrics, Resource};
 use hourmark_model::format::FEATURE_LEVEL;
 use hourmark_query::{LedPartitions, Query};
 use hourmark_server::access::KeyGate;
@@ -173,30 +173,32 @@ impl Node {
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
         // Reads: other nodes ask this one through the host, clients through `query`.
+        let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.query.overload));
         let stored: Arc<dyn hourmark_query::StoredReads> =
-            Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone() });
+            Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone(), scanners: scanners.clone() });
         #[cfg(feature = "planted-bugs")]
         let stored = planted::stored(stored);
         let open = OpenReads { cluster: cluster.clone(), aggregation: aggregation.clone(), store: store.clone() };
         let lateness = Duration::from_millis(settings.lateness_ms);
-        host.answer_by(LedPartitions::new(stored.clone(), Arc::new(open), settings.sketch(), lateness));
+        host.answer_by(LedPartitions::new(stored.clone(), Arc::new(open), settings.sketch(), lateness, scanners));
         let query_settings = hourmark_query::Settings {
             sketch: settings.sketch(),
             lateness,
             cache_bytes_max: config.cache_bytes,
+            memory_bytes_max: config.query_bytes(),
             ..hourmark_query::Settings::default()
         };
-        let (current, tasks) = (CurrentSettings::new(&cluster, environment), environment.tasks.clone());
+        let current = CurrentSettings::new(&cluster, environment);
         let query = Query::new(
             partitions(&cluster),
             stored,
             Arc::new(current.clone()),
-            tasks,
+            &environment.tasks,
             query_settings,
             metrics.query.clone(),
         );
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let eraser = start_erasing(config, environment, &cluster, &store, current.clone());
+        let eraser = start_erasing(config, environment, &cluster, &store, current.clone(), &metrics);
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
         let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
@@ -253,8 +255,10 @@ async fn start_http(
     let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
     let refuses_plain = tls.is_some() && !config.allow_plain_http;
     let gate = KeyGate::new(environment, config.admin_key.as_ref(), refuses_plain, metrics.access.clone());
+    let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
+    gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
-    Ok((server.serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
+    Ok((server.reporting_to(metrics.http.clone()).serve(starting.clone().routes(metrics.clone()), limits, guard), gate))
 }
 
 async fn tls(files: Option<Files>, environment: &Environment, expiry: &Level) -> Result<Option<Tls>, Error> {
@@ -296,9 +300,16 @@ fn start_erasing(
     cluster: &Cluster,
     store: &Store,
     settings: CurrentSettings,
+    metrics: &Metrics,
 ) -> Arc<dyn Eraser> {
     let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
-    let erasing = ErasureTasks { cluster: cluster.clone(), store: store.clone(), commands: commands.clone(), settings };
+    let erasing = ErasureTasks {
+        cluster: cluster.clone(),
+        store: store.clone(),
+        commands: commands.clone(),
+        settings,
+        rejections: metrics.ingest.rejections.clone(),
+    };
     erasing.start(environment, config.write_out_interval);
     #[cfg(feature = "planted-bugs")]
     let commands = planted::eraser(commands);

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::Aggregation;
+use hourmark_auth::Workers;
 use hourmark_model::domain::Hour;
 use hourmark_model::format::{
     AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours, StoredScan,
@@ -13,6 +14,7 @@ use hourmark_model::format::{
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_store::{PartitionState, Store};
 use std::ops::Range;
+use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
 /// Finds partitions and their leaders through the cluster.
@@ -82,6 +84,8 @@ pub struct StoreReads {
     pub store: Store,
     /// Runs reads of ranges, which may block for long.
     pub tasks: Tasks,
+    /// Read the pages of scans and app lists, for the queries of all nodes. Without a limit, they would take most of the CPU time from writes.
+    pub scanners: Arc<Workers>,
 }
 
 impl StoreReads {
@@ -126,13 +130,15 @@ impl StoredReads for StoreReads {
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
         let reader = self.find(partition)?.reader();
         let AppSelection { prefix, after, apps_max } = selection.clone();
-        let page = self.tasks.blocking(move || reader.apps(&prefix, after.as_deref(), apps_max)).await;
+        let read = move || reader.apps(&prefix, after.as_deref(), apps_max);
+        // Writes look up single apps, and must not wait for queries.
+        let page = if apps_max == 1 { self.tasks.blocking(read).await } else { self.scanners.run(None, read).await };
         page.map_err(|error| failed(&error))
     }
 
     async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
         let (reader, selection) = (self.find(partition)?.reader(), selection.clone());
-        self.tasks.blocking(move || reader.scan(&selection)).await.map_err(|error| failed(&error))
+        self.scanners.run(None, move || reader.scan(&selection)).await.map_err(|error| failed(&error))
     }
 
     async fn wait_consumed(

@@ -1,7 +1,7 @@
 //! Answers questions at the node that was asked: from its own replica (`local`), or by asking the partition's leader.
 
 use super::error::Error;
-use super::limits::{RangeLimit, UnreadLimit};
+use super::limits::{Limits, Ticket};
 use super::request::Consistency;
 use super::settings::Settings;
 use super::state::{HourRow, Version};
@@ -15,6 +15,7 @@ use crate::read::replica::{AppsPage, Progress, ReadError, StoredReads};
 use crate::read::serve::{ROWS_PER_TURN, SUMMARY_HOURS_PER_READ};
 use crate::response::AsOf;
 use crate::response::hours_writer::HoursWriter;
+use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
 use futures::future::try_join_all;
@@ -36,10 +37,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long [`Query::progress`] waits for a leader. People ask for it when the cluster is in trouble, so it has to be short.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Answers questions at this node. Cheap to clone.
+/// Longer lists of apps are merged off the async threads.
+const APPS_MERGED_INLINE_MAX: usize = 256;
+
+/// Runs queries at this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Query {
     inner: Arc<Inner>,
+    /// `None` for the node's own queries, which are not subject to admission control.
+    ticket: Option<Arc<Ticket>>,
 }
 
 struct Inner {
@@ -51,9 +57,7 @@ struct Inner {
     response_cache: ResponseCache,
     /// Linearizable questions for the same hour share reads.
     shared_hours: SharedReads<(AppId, Hour), OneHour>,
-    range_limit: RangeLimit,
-    unread_limit: UnreadLimit,
-    tasks: Tasks,
+    limits: Limits,
     metrics: QueryMetrics,
 }
 
@@ -76,12 +80,12 @@ struct Source {
 
 // The `as_of` that these methods return says how far this node's replica was. Linearizable answers have none.
 impl Query {
-    /// Finds leaders through `partitions` and reads this node's replicas through `stored`. Long pages are serialized by `tasks`.
+    /// Finds leaders through `partitions` and reads this node's replicas through `stored`. Long computations run on `tasks`.
     pub fn new(
         partitions: Arc<dyn Partitions>,
         stored: Arc<dyn StoredReads>,
         conditions: Arc<dyn Conditions>,
-        tasks: Tasks,
+        tasks: &Tasks,
         settings: Settings,
         metrics: QueryMetrics,
     ) -> Query {
@@ -93,13 +97,47 @@ impl Query {
             rollup_cache: RollupCache::new(settings.cache_bytes_max - responses_bytes_max, metrics.clone()),
             response_cache: ResponseCache::new(responses_bytes_max),
             shared_hours: SharedReads::default(),
-            range_limit: RangeLimit::new(settings.ranges_max),
-            unread_limit: UnreadLimit::new(settings.unread_bytes_max),
+            limits: Limits::new(&settings, tasks, &metrics),
             settings,
-            tasks,
             metrics,
         };
-        Query { inner: Arc::new(inner) }
+        Query { inner: Arc::new(inner), ticket: None }
+    }
+
+    /// Returns a handle for one request with this API key. What the request reserves is released when all clones are dropped.
+    pub fn for_request(&self, key: Option<&str>) -> Query {
+        Query { inner: self.inner.clone(), ticket: Some(Arc::new(Ticket::new(key))) }
+    }
+
+    /// Waits until the request may run as a large query, at most until `deadline`. All methods that read more than one hour call this.
+    pub async fn admit(&self, consistency: &Consistency, deadline: Instant) -> Result<(), Error> {
+        let Some(ticket) = &self.ticket else { return Ok(()) };
+        self.inner.limits.admit(ticket, consistency, deadline).await
+    }
+
+    /// Reserves memory for an admitted request. `bytes` is all that it holds besides the pages that it is reading.
+    pub fn reserve(&self, bytes: usize) -> Result<(), Error> {
+        self.ticket.as_ref().map_or(Ok(()), |ticket| self.inner.limits.reserve(ticket, bytes))
+    }
+
+    /// Counts the body of a response against the query memory until it is dropped. Every body passes through here.
+    pub fn count_response(&self, body: Bytes) -> Result<Bytes, Error> {
+        match &self.ticket {
+            Some(ticket) => self.inner.limits.count_response(ticket, body),
+            None => Ok(body),
+        }
+    }
+
+    /// Runs work that takes too long for an async thread, on the workers for queries.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let ticket = self.ticket.clone();
+        let key = self.ticket.as_ref().and_then(|ticket| ticket.key.as_deref());
+        let reserved_work = move || {
+            // If the request is dropped, its memory stays reserved until the work has released it.
+            let _ticket = ticket;
+            work()
+        };
+        self.inner.limits.workers.run(key, reserved_work).await
     }
 
     /// Returns the timeouts, limits and sketch configuration that queries use.
@@ -116,10 +154,6 @@ impl Query {
         &*self.inner.conditions
     }
 
-    pub(crate) fn range_limit(&self) -> &RangeLimit {
-        &self.inner.range_limit
-    }
-
     pub(crate) fn all_partitions(&self) -> Vec<PartitionId> {
         self.inner.partitions.all()
     }
@@ -127,16 +161,6 @@ impl Query {
     /// Returns the cache of serialized responses for single hours.
     pub fn response_cache(&self) -> &ResponseCache {
         &self.inner.response_cache
-    }
-
-    /// Returns the limit that each response body must be counted against before it is sent.
-    pub fn unread_limit(&self) -> &UnreadLimit {
-        &self.inner.unread_limit
-    }
-
-    /// Returns the runner for work that takes too long for an async thread.
-    pub fn tasks(&self) -> &Tasks {
-        &self.inner.tasks
     }
 
     /// Returns the node's query counters and latency histogram.
@@ -180,7 +204,7 @@ impl Query {
     ) -> Result<(SerializedResponse, Option<AsOf>), Error> {
         let HourSelection { app, hours: Range { start: mut from, end }, hours_max } = selection;
         let source = self.source(&app, consistency).await?;
-        let _permit = self.inner.range_limit.acquire(consistency, source.deadline).await?;
+        self.admit(consistency, source.deadline).await?;
         let (mut found, mut as_of) = (0, None);
         loop {
             let missing = (hours_max - found).min(RESPONSE_HOURS_MAX);
@@ -199,7 +223,10 @@ impl Query {
                 page.rows.iter().for_each(|row| writer.add(row));
                 writer
             };
-            writer = if is_short { write() } else { self.inner.tasks.in_turn(write).await };
+            writer = if is_short { write() } else { self.compute(write).await };
+            if !is_short {
+                self.reserve(writer.bytes())?;
+            }
             if is_end || found >= hours_max {
                 return Ok((writer.finish((!is_end).then_some(from)), as_of));
             }
@@ -214,7 +241,7 @@ impl Query {
         consistency: &Consistency,
     ) -> Result<(Summary, bool, Option<AsOf>), Error> {
         let source = self.source(app, consistency).await?;
-        let _permit = self.inner.range_limit.acquire(consistency, source.deadline).await?;
+        self.admit(consistency, source.deadline).await?;
         if source.is_local {
             return self.read_local_summary(source.partition, app, range).await;
         }
@@ -234,7 +261,7 @@ impl Query {
             try_join_all(partitions.iter().map(|id| self.wait_consumed(*id, token.offset(*id)))).await?;
         }
         let deadline = Instant::now() + self.inner.settings.read_timeout;
-        let _permit = self.inner.range_limit.acquire(consistency, deadline).await?;
+        self.admit(consistency, deadline).await?;
         let pages = try_join_all(partitions.into_iter().map(|id| self.apps_of(id, selection, consistency))).await?;
         let is_cut = pages.iter().any(|(page, _)| page.has_more);
         let (mut apps, mut as_of) = (Vec::new(), Vec::new());
@@ -242,7 +269,10 @@ impl Query {
             apps.extend(page.apps);
             as_of.extend(page_as_of);
         }
-        let merged = merge_apps(apps.into_iter(), selection.apps_max);
+        let apps_max = selection.apps_max;
+        let is_short = apps.len() <= APPS_MERGED_INLINE_MAX;
+        let merge = move || merge_apps(apps.into_iter(), apps_max);
+        let merged = if is_short { merge() } else { self.compute(merge).await };
         Ok((AppsPage { has_more: merged.has_more || is_cut, ..merged }, as_of))
     }
 

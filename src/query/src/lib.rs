@@ -23,7 +23,7 @@
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
-//! | [`limits`] | bounds the memory that large queries use |
+//! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
 //!
 //! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
 //! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).

@@ -17,11 +17,10 @@ pub struct Settings {
     pub after_timeout: Duration,
     /// Hours with events that one summary may cover. Default 100,000: eleven years of one app.
     pub summary_hours_max: u64,
-    /// Questions for more than one hour that are answered at a time, separately for each consistency; further ones wait. Default 16:
-    /// each may hold 1,000 rows, some 1 to 4 MiB, and the page that is made of them, up to some 40 MB.
-    pub ranges_max: usize,
-    /// Bytes of large answers that clients have not read yet. Default 256 MiB: seven of the largest pages, hundreds of usual ones.
-    pub unread_bytes_max: usize,
+    /// Queries for more than one hour that run at a time, separately for each consistency; further ones wait. Default 16.
+    pub ranges_max: u32,
+    /// The memory of these queries and of large responses that clients have not read yet. Default 256 MiB.
+    pub memory_bytes_max: usize,
     /// Bytes of cached rollups and cached answers. Default 64 MiB.
     pub cache_bytes_max: usize,
 }
@@ -35,7 +34,7 @@ impl Default for Settings {
             after_timeout: Duration::from_secs(10),
             summary_hours_max: 100_000,
             ranges_max: 16,
-            unread_bytes_max: 256 * 1024 * 1024,
+            memory_bytes_max: 256 * 1024 * 1024,
             cache_bytes_max: 64 * 1024 * 1024,
         }
     }

@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, ThreadPool};
 use cluster_base::{Offset, PartitionId};
-use hourmark_metrics::Metrics;
+use hourmark_auth::Workers;
+use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
     AppId, EventTime, Hour, QuarterHour, ResponseTime, Rollup, SketchConfig, Window, slot_of,
 };
@@ -119,12 +120,15 @@ impl Fake {
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
         let (tasks, metrics) = (self.tasks.clone(), self.metrics.query.clone());
-        Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), tasks, settings, metrics)
+        Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), &tasks, settings, metrics)
     }
 
     /// Returns the leaders' side of reads, for tests that bypass the messages between nodes.
     pub fn leader(&self) -> LedPartitions {
-        LedPartitions::new(Arc::new(self.clone()), Arc::new(self.clone()), self.settings.sketch.clone(), LATENESS)
+        let tasks = Tasks::new(Arc::new(ThreadPool::default()));
+        let workers = Workers::new(&tasks, Resource::QueryCpu, &Overload::default());
+        let sketch = self.settings.sketch.clone();
+        LedPartitions::new(Arc::new(self.clone()), Arc::new(self.clone()), sketch, LATENESS, Arc::new(workers))
     }
 
     /// Records an event in the open windows.

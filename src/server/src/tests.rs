@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The files that pass a variable to `Problem::new`, each with the text that precedes its codes.
-const INDIRECT_CODES: [(&str, &str); 6] = [
+const INDIRECT_CODES: [(&str, &str); 7] = [
     ("access/caller.rs", "later("),
     ("access/gate.rs", "unknown("),
     ("access/keys.rs", "conflict("),
     ("admin/routes/commands.rs", "conflict("),
     ("ingest/errors.rs", "conflict("),
-    ("ingest/mod.rs", "_REJECTED: &str ="),
+    ("ingest/errors.rs", "OVERLOADED: &str ="),
+    ("ingest/response.rs", "_REJECTED: &str ="),
 ];
 
 #[test]
@@ -19,13 +20,13 @@ fn reference_lists_exactly_the_http_error_codes() {
     for path in source_files(&in_repository("src/server/src")) {
         let text = std::fs::read_to_string(&path).unwrap();
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-        let marker = INDIRECT_CODES.iter().find(|(file, _)| path.ends_with(file)).map(|(_, marker)| *marker);
+        let markers: Vec<_> = INDIRECT_CODES.iter().filter(|(file, _)| path.ends_with(file)).collect();
         for call in source.split("Problem::new(").skip(1) {
             let codes = enclosed(call.split(',').nth(1).unwrap(), '"');
-            assert!(!codes.is_empty() || marker.is_some(), "add {} to INDIRECT_CODES", path.display());
+            assert!(!codes.is_empty() || !markers.is_empty(), "add {} to INDIRECT_CODES", path.display());
             used.extend(codes);
         }
-        for call in marker.into_iter().flat_map(|marker| source.split(marker).skip(1)) {
+        for call in markers.into_iter().flat_map(|(_, marker)| source.split(marker).skip(1)) {
             used.extend(enclosed(call.split([',', ';']).next().unwrap(), '"'));
         }
     }

@@ -16,7 +16,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, is_exhausted, lock};
 use cluster_base::history::{self, Observation};
 use hourmark_metrics::StoreMetrics;
-use hourmark_model::domain::{MS_PER_HOUR, SketchConfig};
+use hourmark_model::domain::{MS_PER_HOUR, Selection, SketchConfig};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -144,17 +144,23 @@ impl Store {
                 "did not finish verifying and packing the stored rollups"
             );
         }
-        if !is_last {
-            return;
+        if is_last {
+            self.compact().await;
+            tracing::info!("verified and packed the stored rollups");
         }
+    }
+
+    /// Returns the space of removed rows to the file system, if most of the store is unused and the disk has room for a copy. Finding
+    /// that out reads up to a quarter of the store.
+    pub async fn compact(&self) {
         let _turn = self.shared.upkeep.lock().await;
         let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.environment.tasks);
         let compact = move || shared.rows.compact(shared.environment.disk.usage().map_or(0, |usage| usage.free_bytes));
-        match tasks.blocking(compact).await {
-            Err(error) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
-                tasks.fail(format!("cannot compact the rollups: {error}"));
-            }
-            _ => tracing::info!("verified and packed the stored rollups"),
+        if let Err(error) = tasks.blocking(compact).await
+            && !is_exhausted(&error)
+            && !self.shared.is_closing.load(Ordering::Relaxed)
+        {
+            tasks.fail(format!("cannot compact the rollups: {error}"));
         }
     }
 
@@ -219,16 +225,20 @@ impl Store {
         self.request_flush();
     }
 
-    /// Removes erased rollups from the rows of all partitions, as far as that is possible now.
-    pub async fn sweep(&self) {
+    /// Removes erased and expired rollups from the rows of all partitions, as far as that is possible now. Returns the selections of the
+    /// explicit erasures that it has finished.
+    pub async fn sweep(&self) -> Vec<Selection> {
+        let mut erased = Vec::new();
         for state in self.partitions() {
-            if let Err(error) = state.sweep().await {
-                tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups");
+            match state.sweep().await {
+                Ok(selections) => erased.extend(selections),
+                Err(error) => tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups"),
             }
         }
+        erased
     }
 
-    /// If rows were removed since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
+    /// If rows were erased since the last scrub, replaces the store's files by ones without their bytes, and returns `true`. That
     /// repeats, also after a restart, until [`Store::end_scrub`] is called. `StorageFull` if there is no room for the copy.
     pub async fn begin_scrub(&self) -> io::Result<bool> {
         let _turn = self.shared.upkeep.lock().await;

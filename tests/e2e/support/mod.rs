@@ -18,6 +18,9 @@ use tempfile::TempDir;
 /// Ends a wait that hangs. A slow machine must not reach it.
 pub const HANG_GUARD: Duration = Duration::from_secs(120);
 
+/// What a JSON log has in place of the ready line.
+const READY_IN_JSON: &str = r#""message":"the node is ready""#;
+
 /// An answer.
 #[derive(Debug)]
 pub struct Answer {
@@ -160,7 +163,8 @@ impl Node {
             if let Some(status) = self.child.as_mut()?.try_wait().unwrap() {
                 panic!("the node ended with {status}:\n{log}");
             }
-            log[usize::try_from(offset).unwrap()..].lines().any(|line| line.starts_with("ready node=")).then_some(())
+            let is_ready = |line: &str| line.starts_with("ready node=") || line.contains(READY_IN_JSON);
+            log[usize::try_from(offset).unwrap()..].lines().any(is_ready).then_some(())
         });
     }
 
@@ -204,6 +208,14 @@ impl Node {
 
     pub fn get(&self, path: &str) -> Option<Answer> {
         request(&self.http, "GET", path, &[], &[])
+    }
+
+    /// Returns the value of a series, which is given with its labels and without the prefix `hourmark_`.
+    pub fn metric(&self, series: &str) -> Option<f64> {
+        let response = self.get("/metrics")?;
+        let start = format!("hourmark_{series} ");
+        let value = response.body.as_str()?.lines().find_map(|line| line.strip_prefix(start.as_str()))?;
+        value.parse().ok()
     }
 
     pub fn post(&self, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Option<Answer> {

@@ -23,7 +23,7 @@ pub use disk::{Access, BLOCK_BYTES, Disk, DiskUsage, File, has_too_many_files, i
 pub use entropy::{Entropy, SystemEntropy};
 pub use lock::{lock, read_lock, write_lock};
 pub use network::{Listener, Network, Stream, TcpNetwork};
-pub use system_disk::{SystemDisk, allow_many_open_files, birth, volatile_file_system};
+pub use system_disk::{SystemDisk, allow_many_open_files, birth, create_private_files, volatile_file_system};
 pub use tasks::{TaskRunner, Tasks, ThreadPool, Work};
 pub use turn::next_turn;
 

@@ -182,6 +182,12 @@ pub fn allow_many_open_files() -> usize {
     current.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX)
 }
 
+/// Makes the files and directories that this process creates from now on accessible to its user only. This goes through the umask,
+/// because sled creates files of its own.
+pub fn create_private_files() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+}
+
 /// Allocated bytes of all files under a directory. Files that are removed meanwhile do not count.
 fn directory_bytes(directory: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt;

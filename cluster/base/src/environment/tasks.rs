@@ -27,6 +27,16 @@ pub trait TaskRunner: Send + Sync + 'static {
         self.run(work)
     }
 
+    /// How many pieces of work can make progress at the same time; `None` if there is no such limit, as in the simulator.
+    fn cores(&self) -> Option<usize> {
+        None
+    }
+
+    /// The resident memory of the process that runs the tasks; `None` if it is unknown, as in the simulator.
+    fn resident_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Like [`TaskRunner::run`], with low priority.
     fn run_in_background(&self, work: Work) -> BoxFuture<'static, ()> {
         self.run(work)
@@ -42,6 +52,7 @@ pub trait TaskRunner: Send + Sync + 'static {
 #[derive(Debug)]
 pub struct ThreadPool {
     background: OnceLock<mpsc::Sender<Work>>,
+    cores: usize,
     /// One permit for each core.
     turns: Arc<Semaphore>,
 }
@@ -49,7 +60,7 @@ pub struct ThreadPool {
 impl Default for ThreadPool {
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        ThreadPool { background: OnceLock::new(), turns: Arc::new(Semaphore::new(cores)) }
+        ThreadPool { background: OnceLock::new(), cores, turns: Arc::new(Semaphore::new(cores)) }
     }
 }
 
@@ -66,7 +77,7 @@ impl ThreadPool {
             let receiver = Arc::new(Mutex::new(receiver));
             // Half as many as cores, because many threads of low priority together would take much from the others. But at least
             // two: writing rollups out takes seconds, and merging must not wait for it.
-            let threads = std::thread::available_parallelism().map_or(2, |cores| cores.get().div_ceil(2).max(2));
+            let threads = self.cores.div_ceil(2).max(2);
             for _ in 0..threads {
                 let receiver = receiver.clone();
                 let thread = std::thread::Builder::new().name("background".to_owned());
@@ -105,6 +116,18 @@ impl TaskRunner for ThreadPool {
             });
             finished(tokio::task::spawn_blocking(work)).await;
         })
+    }
+
+    fn cores(&self) -> Option<usize> {
+        Some(self.cores)
+    }
+
+    fn resident_bytes(&self) -> Option<u64> {
+        // Only Linux has this file.
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+        let kib: u64 = size.trim().strip_suffix(" kB")?.parse().ok()?;
+        Some(kib * 1024)
     }
 
     fn run_in_background(&self, work: Work) -> BoxFuture<'static, ()> {
@@ -170,6 +193,16 @@ impl Tasks {
         handle
     }
 
+    /// See [`TaskRunner::cores`].
+    pub fn cores(&self) -> Option<usize> {
+        self.runner.cores()
+    }
+
+    /// See [`TaskRunner::resident_bytes`].
+    pub fn resident_bytes(&self) -> Option<u64> {
+        self.runner.resident_bytes()
+    }
+
     /// Runs blocking work (files, compression) off the async threads and waits for its result.
     pub async fn blocking<T, W>(&self, work: W) -> T
     where
@@ -215,12 +248,17 @@ impl Tasks {
     /// Stops the node, after something that it must not continue after (failed fsync, damaged state, broken invariant). Only the
     /// first reason is kept.
     pub fn fail(&self, reason: String) {
+        tracing::error!(%reason, "the node is stopping");
+        self.stop(reason);
+    }
+
+    /// Like [`Tasks::fail`] for a planned end, such as the node's removal: no error is logged.
+    pub fn stop(&self, reason: String) {
         self.failure.send_if_modified(|failure| {
             let is_first = failure.is_none();
             failure.get_or_insert_with(|| reason.clone());
             is_first
         });
-        tracing::error!(%reason, "the node is stopping");
         history::record(Observation::NodeFailed { reason: &reason });
     }
 

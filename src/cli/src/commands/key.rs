@@ -1,6 +1,6 @@
 //! `hourmark key`: creates, lists and removes keys.
 
-use crate::cluster_view::NodeNames;
+use crate::cluster_view::{self, NodeNames};
 use crate::confirm::new_key;
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
@@ -14,6 +14,9 @@ use hourmark_auth::{KEY_PREFIX, Right, check_name};
 use hourmark_client::{Client, Credentials, Error, Method};
 use hourmark_model::domain::{format_bytes, parse_bytes};
 use std::time::Duration;
+
+/// How long to wait for the node's security warnings. The key exists by then, so they must not hold up the command.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Create, list and remove API keys
 ///
@@ -150,7 +153,11 @@ impl Create {
         if credentials.key.is_none() && self.can.contains(&Right::Admin) {
             credentials.key = Some(secret.clone());
         }
-        tell_pending(&Client::with(self.asking.connection.servers(), &credentials)?, &change).await;
+        let client = Client::with(self.asking.connection.servers(), &credentials)?;
+        tell_pending(&client, &change).await;
+        if change.closed {
+            tell_exposure(&client).await;
+        }
         Ok(())
     }
 
@@ -230,6 +237,12 @@ fn tell_state(change: &KeyChange) {
         true => "authentication is enabled: every request needs an API key",
         false => "authentication is disabled until you create an admin key: requests without a key have full access",
     });
+}
+
+/// Repeats the node's security warnings: API keys do not protect the port for other nodes.
+async fn tell_exposure(client: &Client) {
+    let Ok(view) = cluster_view::fetch(client, WARNINGS_TIMEOUT).await else { return };
+    view.security.warnings.iter().for_each(|warning| tell(format_args!("warning: {warning}")));
 }
 
 /// Names the nodes that have not confirmed the change.

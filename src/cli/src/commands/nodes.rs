@@ -2,11 +2,13 @@
 
 use crate::cluster_view;
 use crate::cluster_view::{ClusterView, NodeNames, NodeView};
+use crate::confirm;
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::process::{quoted, tell};
-use hourmark_api::NodeChange;
+use hourmark_api::{NodeChange, NodeState};
 use hourmark_client::{Client, Method};
+use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -51,7 +53,9 @@ pub struct DrainArguments {
 /// `hourmark drain` first.
 ///
 /// If the node or its disk is permanently lost, use --force. The cluster then rebuilds the node's replicas from the
-/// remaining ones. --force does not check that the node is down, so check `hourmark status` first.
+/// remaining ones. In a terminal, the command prompts for confirmation if the node is still running.
+///
+/// The cluster rejects any removal that would leave it without a live majority.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -66,6 +70,9 @@ pub struct RemoveArguments {
     /// Remove the node even if it still has replicas
     #[arg(long)]
     force: bool,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -88,10 +95,14 @@ pub async fn drain(arguments: &DrainArguments) -> Outcome {
 pub async fn remove(arguments: &RemoveArguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
-    let node = find(&view, &arguments.node)?;
+    let node = find_replaced(&view, &arguments.node).map_or_else(|| find(&view, &arguments.node), Ok)?;
+    let name = NodeNames::of(&view).name_and_number(node.id);
+    if arguments.force && node.alive && !arguments.yes && std::io::stdin().is_terminal() {
+        confirm::ask(&format!("{name} is running. Remove it permanently?"))?;
+    }
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
     let _: NodeChange = client.change(Method::Delete, &path, ANSWER_TIMEOUT).await?;
-    tell(format_args!("removed {} from the cluster", NodeNames::of(&view).name_and_number(node.id)));
+    tell(format_args!("removed {name} from the cluster"));
     Ok(())
 }
 
@@ -108,9 +119,11 @@ async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, 
             tell(format_args!("  hourmark remove {node}{flags}"));
             return Ok(());
         }
-        if printed != Some(held) {
-            tell(format_args!("draining {name}: {held} of {} partitions left to move", view.partitions.len()));
-            printed = Some(held);
+        let progress = format!("draining {name}: {held} of {} partitions left to move", view.partitions.len());
+        let progress = progress + &obstacle(&view, node.id).unwrap_or_default();
+        if printed.as_ref() != Some(&progress) {
+            tell(&progress);
+            printed = Some(progress);
         }
         if Instant::now() >= give_up {
             let message = format!(
@@ -122,6 +135,14 @@ async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, 
         }
         sleep(LOOK_INTERVAL).await;
     }
+}
+
+/// Names the other nodes that are down and still have replicas. Replicas move only if a majority of their new nodes is running.
+fn obstacle(view: &ClusterView, drained: u64) -> Option<String> {
+    let names = NodeNames::of(view);
+    let down = view.nodes.iter().filter(|node| !node.alive && node.id != drained && held(view, node.id) > 0);
+    let down: Vec<String> = down.map(|node| names.name_and_number(node.id)).collect();
+    (!down.is_empty()).then(|| format!("; this may not finish while these nodes are down: {}", down.join(", ")))
 }
 
 /// The command-line argument that selects a node: its name, or its number if the name is ambiguous.
@@ -137,6 +158,16 @@ fn held(view: &ClusterView, node: u64) -> usize {
         partition.leader.is_none() || partition.voters.contains(&node) || partition.learners.contains(&node)
     };
     view.partitions.iter().filter(holds).count()
+}
+
+/// Finds the dead node whose name a running node has taken over.
+fn find_replaced<'a>(view: &'a ClusterView, name: &str) -> Option<&'a NodeView> {
+    let (alive, dead): (Vec<_>, Vec<_>) =
+        view.nodes.iter().filter(|node| node.name == name).partition(|node| node.alive);
+    match dead[..] {
+        [dead] if !alive.is_empty() && dead.standing == NodeState::Away && name.parse::<u64>().is_err() => Some(dead),
+        _ => None,
+    }
 }
 
 /// Finds a node by its number, or else by its name if only one node has it.
@@ -179,6 +210,24 @@ mod tests {
         assert_eq!(find(&view, "1").unwrap().id, 1);
         assert_eq!(find(&view, "b").unwrap_err().exit, Exit::Usage);
         assert_eq!(find(&view, "z").unwrap_err().exit, Exit::NotFound);
+    }
+
+    #[test]
+    fn a_shared_name_removes_the_node_that_was_replaced() {
+        let mut view = view();
+        view.nodes[1].alive = false;
+        assert!(find_replaced(&view, "b").is_none(), "it may only be restarting");
+        view.nodes[1].standing = NodeState::Away;
+        assert_eq!(find_replaced(&view, "b").unwrap().id, 2);
+    }
+
+    #[test]
+    fn draining_names_the_nodes_that_it_may_be_waiting_for() {
+        let mut view = view();
+        assert_eq!(obstacle(&view, 1), None);
+        view.nodes[1].alive = false;
+        assert!(obstacle(&view, 1).unwrap().ends_with("down: b (node 2)"));
+        assert_eq!(obstacle(&view, 2), None);
     }
 
     #[test]

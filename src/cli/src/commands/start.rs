@@ -5,6 +5,7 @@ use crate::process::{cores, tell, unless_empty};
 use crate::signals::Signals;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
+use hourmark_config::telemetry::LogFormat;
 use hourmark_config::{Config, Flags, SETTINGS, Setting, telemetry};
 use hourmark_store::Engine;
 use std::path::PathBuf;
@@ -109,12 +110,13 @@ fn flag(setting: &'static Setting) -> Arg {
 pub fn run(arguments: &Arguments) -> Outcome {
     let environment = |name: &str| std::env::var(name).ok();
     let config = Config::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
-    telemetry::start(&config.log_filter).map_err(|error| {
+    telemetry::start_as(config.log_format, &config.log_filter).map_err(|error| {
         Failure::new(
             Exit::Usage,
             format!("invalid log_filter: {error}; use a value such as warn or info,cluster=debug"),
         )
     })?;
+    environment::create_private_files();
     let open_files_max = environment::allow_many_open_files();
     let config = Config { is_restored: arguments.restored, open_files_max, ..config };
     let threads = match config.threads {
@@ -131,32 +133,53 @@ pub fn run(arguments: &Arguments) -> Outcome {
         .enable_all()
         .build()
         .map_err(|error| Failure::io("starting the runtime", &error))?;
+    let format = config.log_format;
     let outcome = runtime.block_on(serve(config, arguments.exit_with_parent));
     runtime.shutdown_background();
-    outcome
+    match outcome {
+        Err(failure) if format == LogFormat::Json => {
+            match failure.exit {
+                Exit::Removed => tracing::info!("{}", failure.message),
+                _ => tracing::error!("{}", failure.message),
+            }
+            Err(Failure::reported(failure.exit))
+        }
+        outcome => outcome,
+    }
 }
 
 async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let mut signals = Signals::new()?;
+    let format = config.log_format;
     if config.data_dir == Config::default().data_dir {
-        tell(format_args!("using the default data directory {}; set --data-dir to change it", config.data_dir));
+        let message = format!("using the default data directory {}; set --data-dir to change it", config.data_dir);
+        match format {
+            LogFormat::Text => tell(message),
+            LogFormat::Json => tracing::info!("{message}"),
+        }
     }
     let environment = Environment::system(&config.data_dir)
         .map_err(|error| Failure::io(format!("creating data directory {}", config.data_dir), &error))?;
     // What `dev` starts may be temporary.
     if let Some(place) = environment::volatile_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
-        tell(format_args!(
-            "warning: data directory {} is in {place}, which is not persistent, so this node can lose acknowledged \
+        warn(
+            format,
+            format_args!(
+                "data directory {} is in {place}, which is not persistent, so this node can lose acknowledged \
              events; set --data-dir to a directory on a persistent disk",
-            config.data_dir
-        ));
+                config.data_dir
+            ),
+        );
     }
     if environment::birth(config.data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
-        tell(format_args!(
-            "warning: the file system of data directory {} does not record file creation times, so this node cannot \
+        warn(
+            format,
+            format_args!(
+                "the file system of data directory {} does not record file creation times, so this node cannot \
              detect that it was started from an outdated copy; if you restore backups, set wait_for_all",
-            config.data_dir
-        ));
+                config.data_dir
+            ),
+        );
     }
     let (stop, stopped) = tokio::sync::oneshot::channel();
     let shutdown = async {
@@ -166,13 +189,28 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     let engine =
         Engine::Sled { data_directory: config.data_dir.clone().into(), cache_bytes: config.store_cache_bytes() };
     let read_file = Arc::new(|path: &str| std::fs::read(path));
-    let mut node = std::pin::pin!(hourmark_node::run(config, environment, engine, read_file, shutdown, announce));
+    let on_ready = |ready: &hourmark_node::Ready| {
+        tracing::info!(
+            name = ready.node_name,
+            http = ready.http_address,
+            cluster = ready.cluster_address,
+            "the node is ready"
+        );
+        // Scripts wait for this plain line in a text log, and `dev` does so in any format.
+        if format == LogFormat::Text || exit_with_parent {
+            tell(format_args!(
+                "ready node={} http={} cluster={}",
+                ready.node_name, ready.http_address, ready.cluster_address
+            ));
+        }
+    };
+    let mut node = std::pin::pin!(hourmark_node::run(config, environment, engine, read_file, shutdown, on_ready));
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),
         () = signals.next() => "received a shutdown signal",
         () = parent_gone(), if exit_with_parent => "the parent process is stopping",
     };
-    tell(format_args!("stopping: {reason}"));
+    tracing::info!("stopping: {reason}");
     // An error means that the node has ended by itself; its outcome is read below.
     let _ = stop.send(());
     tokio::select! {
@@ -183,10 +221,12 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
     }
 }
 
-/// Prints the line that scripts wait for.
-fn announce(ready: &hourmark_node::Ready) {
-    let hourmark_node::Ready { node_name, http_address, cluster_address } = ready;
-    tell(format_args!("ready node={node_name} http={http_address} cluster={cluster_address}"));
+/// Prints a warning. As text, it is a plain line that no log filter hides.
+fn warn(format: LogFormat, message: std::fmt::Arguments<'_>) {
+    match format {
+        LogFormat::Text => tell(format_args!("warning: {message}")),
+        LogFormat::Json => tracing::warn!("{message}"),
+    }
 }
 
 /// Waits until stdin is closed.

@@ -2,6 +2,7 @@
 
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::connection::{Connection, timeout};
+use crate::escape::escaped_lines;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
 use crate::{cluster_view, output};
@@ -25,12 +26,15 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// applied yet.
 ///
 /// CSV output lists only the partitions. JSON output includes everything. The exit code is 4 if any partition has no
-/// leader with a majority.
+/// leader with a majority. Other problems are printed as warnings, and change the exit code only with --check.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   # Check the cluster on this machine
   hourmark status
+
+  # Fail in a script unless the cluster is fully healthy
+  hourmark status --check > /dev/null
 
   # Get the status of a remote cluster as JSON
   hourmark status -o json --server http://10.0.0.5:3600")]
@@ -39,6 +43,9 @@ pub struct Arguments {
     connection: Connection,
     #[command(flatten)]
     output: Output,
+    /// Exit with code 1 if a node is down or does not respond over HTTP, or if a replica is missing or behind
+    #[arg(long)]
+    check: bool,
     /// Maximum time to wait for a response
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     timeout: Duration,
@@ -52,13 +59,16 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let own_views = own_views(&client, &view).await;
     let status = Status::new(&view, &own_views);
     output::print(&match format {
-        Format::Table => status.to_text(),
+        Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),
         Format::Csv => status.partitions_table(|id| id.to_string(), " ").to_csv(),
     })?;
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if led == all {
-        return Ok(());
+        return match arguments.check && !status.problems.is_empty() {
+            true => Err(Failure::new(Exit::Failed, format!("the cluster is degraded: {}", status.problems.join("; ")))),
+            false => Ok(()),
+        };
     }
     let message = format!(
         "{} of {all} partitions have no leader with a majority, so they reject writes and serve only queries with \
@@ -79,6 +89,27 @@ async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, Cluster
     join_all(views).await.into_iter().flatten().collect()
 }
 
+/// Describes what makes the cluster less tolerant of failures than it should be.
+fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<String> {
+    let names = NodeNames::of(view);
+    let of_node = |node: &NodeView| {
+        let name = names.name_and_number(node.id);
+        if !node.alive {
+            return Some(format!("{name} is down"));
+        }
+        let has_responded = node.id == view.node_id || own_views.contains_key(&node.id);
+        (!has_responded)
+            .then(|| format!("{name} did not respond at {}; check its address and its certificate", node.http_addr))
+    };
+    let wanted = view.nodes.len().min(view.settings.replication_factor.into());
+    let is_short = |partition: &&PartitionView| partition.leader.is_some() && partition.replicas.len() < wanted;
+    let short = view.partitions.iter().filter(is_short).count();
+    let all = view.partitions.len();
+    let of_partitions =
+        (short > 0).then(|| format!("{short} of {all} partitions have fewer than {wanted} replicas in sync"));
+    view.nodes.iter().filter_map(of_node).chain(of_partitions).collect()
+}
+
 /// The state of a cluster, as it is printed.
 #[derive(Debug, Serialize)]
 struct Status {
@@ -89,6 +120,7 @@ struct Status {
     needs_key: bool,
     nodes_encrypted: bool,
     warnings: Vec<Warning>,
+    problems: Vec<String>,
     #[serde(skip)]
     names: NodeNames,
 }
@@ -156,6 +188,7 @@ impl Status {
             needs_key: view.security.needs_key,
             nodes_encrypted: view.security.nodes_encrypted,
             warnings: warnings.collect(),
+            problems: problems(view, own_views),
             names: NodeNames::of(view),
             cluster_id: view.cluster_id.clone(),
             feature_level: view.feature_level,
@@ -175,7 +208,8 @@ impl Status {
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let warnings =
             self.warnings.iter().map(|Warning { node, text }| format!("\nwarning: {}: {text}", self.names.name(*node)));
-        let notes: String = protections.chain(warnings).collect();
+        let problems = self.problems.iter().map(|problem| format!("\nwarning: {problem}"));
+        let notes: String = protections.chain(problems).chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
@@ -291,7 +325,8 @@ mod tests {
         let own = BTreeMap::from([(1, view(100, Some(12 << 20))), (2, view(93, None))]);
         assert_eq!(
             Status::new(&view(100, None), &own).to_text(),
-            "cluster c0ffee (feature level 2)\n1 of 2 nodes alive, 1 of 2 partitions have a leader\n\n\
+            "cluster c0ffee (feature level 2)\n1 of 2 nodes alive, 1 of 2 partitions have a leader\n\
+             warning: node-2 (node 2) is down\n\n\
              node  name    http_addr       cluster_addr    alive  leads  replicas  disk   version\n   \
                 1  node-1  127.0.0.1:3600  127.0.0.1:3601  yes        1         1  12MiB  0.2.0\n   \
                 2  node-2  127.0.0.1:3610  127.0.0.1:3611  no         0         2\n\n\
@@ -309,6 +344,21 @@ mod tests {
         let status = Status::new(&view, &BTreeMap::new());
         assert!(status.to_text().contains("\nwarning: node-2: exposed\n"));
         assert_eq!(serde_json::to_value(&status).unwrap()["warnings"], json!(["node 2: exposed"]));
+    }
+
+    #[test]
+    fn nodes_that_are_down_or_unreachable_and_missing_replicas_are_problems() {
+        let mut view = view(100, None);
+        view.settings.replication_factor = 3;
+        view.partitions[0].replicas.pop();
+        assert_eq!(
+            problems(&view, &BTreeMap::new()),
+            [
+                "node-1 (node 1) did not respond at 127.0.0.1:3600; check its address and its certificate",
+                "node-2 (node 2) is down",
+                "1 of 2 partitions have fewer than 2 replicas in sync",
+            ]
+        );
     }
 
     #[test]

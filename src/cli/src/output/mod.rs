@@ -6,6 +6,7 @@ pub mod statistics;
 pub mod table;
 pub mod times;
 
+use super::escape::escaped;
 use super::failure::{Failure, Outcome};
 use comfy_table::{CellAlignment, presets};
 use hourmark_api::csv;
@@ -87,11 +88,12 @@ impl Table {
         parts.join("\n")
     }
 
-    /// Formats it for people: aligned columns, numbers to the right.
+    /// Formats it for people: aligned columns, numbers to the right, control characters escaped.
     pub fn to_text(&self) -> String {
         let mut table = comfy_table::Table::new();
-        table.load_style(presets::NOTHING).set_header(&self.header);
-        table.add_rows(&self.rows);
+        let cells = |row: &Vec<String>| row.iter().map(|cell| escaped(cell)).collect::<Vec<_>>();
+        table.load_style(presets::NOTHING).set_header(cells(&self.header));
+        table.add_rows(self.rows.iter().map(cells));
         for (index, column) in table.column_iter_mut().enumerate() {
             column.set_padding((0, 2));
             let is_numeric = self.rows.iter().all(|row| row[index].parse::<f64>().is_ok() || row[index].is_empty());
@@ -167,6 +169,14 @@ mod tests {
         table.rows.push(vec!["a".into(), "yes".into(), "0.2.0".into()]);
         assert_eq!(table.within(20, 1), table.to_text());
         assert_eq!(table.within(19, 1), "node  alive\na     yes\n\nnode  version\na     0.2.0\n");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_in_text_and_exact_in_csv() {
+        let mut table = Table::new(["app", "count"]);
+        table.rows.push(vec!["a\u{202e}b".into(), "7".into()]);
+        assert_eq!(table.to_text(), "app         count\na\\u{202e}b      7\n");
+        assert_eq!(table.to_csv(), "app,count\na\u{202e}b,7\n");
     }
 
     #[test]

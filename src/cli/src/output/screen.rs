@@ -1,5 +1,6 @@
 //! What stdout can show: whether a person looks at it, how wide it is, and whether charts and colours work there.
 
+use crate::escape::escaped;
 use crate::wrap::wrap_line;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -62,10 +63,9 @@ impl Screen {
         }
     }
 
-    /// A name in at most `width` columns. Its middle is left out, because names often differ in their ends alone.
+    /// A name in at most `width` columns, escaped. Its middle is left out, because names often differ in their ends alone.
     pub fn clip(&self, name: &str, width: usize) -> String {
-        // Whoever sends events chooses the names, and must not steer the terminal with them.
-        let name = name.replace(char::is_control, "?");
+        let name = escaped(name);
         if name.width() <= width {
             return name;
         }
@@ -147,7 +147,7 @@ mod tests {
     fn a_long_name_keeps_both_ends() {
         assert_eq!(Screen::plain(80, true).clip("checkout-europe-17", 9), "chec…e-17");
         assert_eq!(Screen::plain(80, false).clip("決済サービス東京", 9), "決済..京");
-        assert_eq!(Screen::plain(80, true).clip("a\u{9b}2J", 9), "a?2J");
+        assert_eq!(Screen::plain(80, true).clip("a\u{9b}2J", 9), r"a\u{9b}2J");
     }
 
     proptest! {

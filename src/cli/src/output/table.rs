@@ -1,5 +1,6 @@
 //! Lays columns out in the width of a screen, and leaves out those that would be missed least. Pure.
 
+use crate::escape::escaped;
 use crate::output::screen::Screen;
 use unicode_width::UnicodeWidthStr as _;
 
@@ -79,7 +80,7 @@ impl Column {
     }
 
     fn width(&self) -> usize {
-        self.cells.iter().map(|cell| cell.text.width()).max().unwrap_or(0)
+        self.cells.iter().map(|cell| escaped(&cell.text).width()).max().unwrap_or(0)
     }
 }
 
@@ -145,6 +146,12 @@ mod tests {
             text(&names("決済サービス-checkout-europe-17"), &columns, &Screen::plain(40, true)),
             "app                    count         p99\n決済サービ…-europe-17      7  1234567890\n"
         );
+    }
+
+    #[test]
+    fn a_column_is_wide_enough_for_an_escaped_name() {
+        let text = text(&names("a\u{202e}b"), &[column("n", 1, "12")], &Screen::plain(40, true));
+        assert_eq!(text, "app          n\na\\u{202e}b  12\n");
     }
 
     #[test]

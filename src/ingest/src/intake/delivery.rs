@@ -59,7 +59,7 @@ impl Delivery<'_> {
     /// Delivers a request without an identity. If the client sends it again, its events count again.
     pub(super) async fn deliver_anonymous(&self, body: Body, limits: TimeLimits) -> Result<Receipt, Error> {
         let is_strict = body.is_strict;
-        let (mut request, _) = self.intake.read(body, limits, self.intake.shared.append.slots()).await?;
+        let (mut request, _) = self.intake.read(body, limits, self.intake.shared.append.slots(), &self.permit).await?;
         if is_strict {
             self.reject_unless_all_valid(&mut request)?;
         }
@@ -106,7 +106,7 @@ impl Delivery<'_> {
         let home = slots[usize::from(producer.slot())];
         let expiry = self.intake.shared.append.expiry();
 
-        let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone()).await?;
+        let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone(), &self.permit).await?;
         if body.is_strict && self.reject_unless_all_valid(&mut request)? {
             assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
             return Ok(ControlFlow::Break(request.rejections));
@@ -126,7 +126,7 @@ impl Delivery<'_> {
             && first_limits != stored_limits
         {
             let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
-            let (reparsed, reparsed_hash) = self.intake.read(body, retry_limits, slots.clone()).await?;
+            let (reparsed, reparsed_hash) = self.intake.read(body, retry_limits, slots.clone(), &self.permit).await?;
             assert_eq!(reparsed_hash, body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;

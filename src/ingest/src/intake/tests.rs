@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Overloaded;
-use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
+use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};
 use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
@@ -166,7 +166,8 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
         for (format, mark) in formats {
             let body =
                 Body { format, encoding: Encoding::Identity, bytes: Bytes::from(text.to_owned()), is_strict: false };
-            let (_, hash) = site.intake.read(body, TimeLimits::NONE, site.log.slots()).await.unwrap();
+            let (_, hash) =
+                site.intake.read(body, TimeLimits::NONE, site.log.slots(), &Arc::new(permit())).await.unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());
         }

@@ -107,6 +107,8 @@ struct Origin {
     layout: Layout,
     lines: Bytes,
     rejections: Rejections,
+    /// The name of the request's API key.
+    key: Option<String>,
 }
 
 /// The body is `None` if the request is strict and has failed already.
@@ -119,6 +121,7 @@ impl Intake {
             return Ok(sent.unchanged(format, permit, None));
         }
         let intake = self.clone();
+        let worker = Box::pin(self.shared.workers.acquire(permit.allowance().key_name())).await;
         let translate = move || {
             // The readers are for bytes of any kind. If one fails all the same, that must cost one request and not the node.
             let translated =
@@ -126,7 +129,7 @@ impl Intake {
             translated
                 .unwrap_or_else(|_| Err(Error::Unread("the parser failed, which is a bug in Hourmark".to_owned())))
         };
-        Box::pin(self.shared.environment.tasks.in_turn(translate)).await
+        Box::pin(worker.run(translate)).await
     }
 
     fn translate_now(&self, mut sent: Sent, mut permit: Permit) -> Result<Translated, Error> {
@@ -159,15 +162,16 @@ impl Intake {
             {
                 return Ok(sent.unchanged(format, permit, Some(hint)));
             }
-            Err(error) => return Err(self.counted(error, &sent.bytes)),
+            Err(error) => return Err(self.counted(error, &sent.bytes, &permit)),
         };
         let lines =
             body::collect(plan.lines(&sent.bytes[..]), HELD_BYTES_MAX, &mut permit).map_err(|error| match error {
-                DecompressError::Damaged(cause) => self.counted(Error::Unread(cause.to_string()), &sent.bytes),
+                DecompressError::Damaged(cause) => self.counted(Error::Unread(cause.to_string()), &sent.bytes, &permit),
                 error => error.into(),
             })?;
         permit.shrink(sent.bytes.len());
         let Encoded { batch, mut rejections, .. } = plan.layout.encode(&lines);
+        permit.allowance().count_rejected_lines(rejections.count);
         if batch.len() > BATCH_BYTES_MAX {
             return Err(BatchTooLarge { bytes: batch.len() }.into());
         }
@@ -180,14 +184,16 @@ impl Intake {
         let (read_as, is_strict) = (plan.describe(), sent.is_strict);
         let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: batch, is_strict };
         let body = Some(body).filter(|_| !is_strict || rejections.count == 0);
-        let origin = Some(Box::new(Origin { layout: plan.layout, lines, rejections }));
+        let key = permit.allowance().key_name().map(str::to_owned);
+        let origin = Some(Box::new(Origin { layout: plan.layout, lines, rejections, key }));
         Ok((body, permit, Translation { read_as, hint: None, is_strict, origin }))
     }
 
     /// Counts the lines of a body that no reader takes as refused: agents read no answer, so the metrics are all that shows it.
-    fn counted(&self, error: Error, body: &[u8]) -> Error {
+    fn counted(&self, error: Error, body: &[u8], permit: &Permit) -> Error {
         if matches!(error, Error::Unread(_)) {
             let lines = 1 + memchr::memchr_iter(b'\n', body.trim_ascii()).count() as u64;
+            permit.allowance().count_rejected_lines(lines);
             self.shared.metrics.rejected.inc_by(lines);
             self.shared.metrics.rejections.add("", "unreadable_body", lines);
         }
@@ -201,7 +207,10 @@ impl Intake {
         let of_batch = std::mem::take(&mut receipt.rejections);
         receipt.rejections = match of_batch.count {
             0 => origin.rejections,
-            _ => Box::pin(self.shared.environment.tasks.in_turn(move || origin.with(of_batch))).await,
+            _ => {
+                let worker = Box::pin(self.shared.workers.acquire(origin.key.as_deref())).await;
+                Box::pin(worker.run(move || origin.with(of_batch))).await
+            }
         };
     }
 }

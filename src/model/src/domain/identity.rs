@@ -7,6 +7,10 @@ use std::sync::Arc;
 /// Longest producer id in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 
+/// No client can use this producer ID: a valid header value does not start with a space, and the producers of erase requests start with
+/// exactly one.
+const BODIES: &str = "  bodies";
+
 /// A producer's name for itself: 1 to [`PRODUCER_ID_BYTES_MAX`] bytes of UTF-8 without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -17,6 +21,16 @@ impl ProducerId {
     pub fn new(text: &str) -> Option<ProducerId> {
         let is_good = (1..=PRODUCER_ID_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control);
         is_good.then(|| ProducerId(text.to_owned()))
+    }
+
+    /// The producer of all requests that are identified by their body. Their sequence is a hash. Needs feature level 4.
+    pub fn of_bodies() -> ProducerId {
+        ProducerId(BODIES.to_owned())
+    }
+
+    /// Whether this is [`ProducerId::of_bodies`].
+    pub fn is_of_bodies(&self) -> bool {
+        self.0 == BODIES
     }
 
     /// The name.

@@ -6,7 +6,10 @@ pub const LEVEL_COMMANDS: u16 = 2;
 /// Scans of many apps, rollups with quarters, and the setting that asks for them.
 pub const LEVEL_SCANS: u16 = 3;
 
-const _: () = assert!(LEVEL_SCANS <= FEATURE_LEVEL);
+/// Requests that are identified by their body, see [`ProducerId::of_bodies`](crate::domain::ProducerId::of_bodies).
+pub const LEVEL_BODY_IDENTITIES: u16 = 4;
+
+const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = cluster_base::PROTECTION_LEVEL;
+pub const FEATURE_LEVEL: u16 = LEVEL_BODY_IDENTITIES;

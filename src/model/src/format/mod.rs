@@ -24,7 +24,7 @@ pub use checkpoint::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, D
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
-pub use level::{FEATURE_LEVEL, LEVEL_COMMANDS, LEVEL_SCANS};
+pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_COMMANDS, LEVEL_SCANS};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,

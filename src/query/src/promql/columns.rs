@@ -56,7 +56,7 @@ impl Columns {
         }
         for time in (0..=(asked.end - asked.start) / asked.step).map(|step| asked.start + step * asked.step) {
             let is_like =
-                |last: &i64| plan.reads.iter().all(|read| columns.last(read, *last) == columns.last(read, time));
+                |last: &i64| plan.reads.iter().all(|read| columns.windows(read, *last) == columns.windows(read, time));
             if plan.tells_time || !columns.times.last().is_some_and(is_like) {
                 columns.times.push(time);
             }
@@ -70,12 +70,12 @@ impl Columns {
         if read.moment != Moment::Step {
             return bad("@ is not supported on a top-level range selector: use the time parameter instead");
         }
-        let (last, count) = (self.last(read, self.asked.start), self.count(range_ms));
-        if count > PERIODS_MAX as i64 {
+        let windows = self.windows_before(self.asked.start - read.offset_ms, range_ms);
+        if windows.end - windows.start > PERIODS_MAX as i64 {
             return Err(too_many_windows());
         }
         let window_ms = self.window_ms();
-        let starts = (last + 1 - count..=last).map(|window| window * window_ms);
+        let starts = windows.map(|window| window * window_ms);
         self.times = starts.clone().map(|start| start + read.offset_ms).collect();
         self.steps = starts.zip(0..).collect();
         Ok(self)
@@ -85,15 +85,35 @@ impl Columns {
         self.window.ms() as i64
     }
 
-    /// The number of the last window that a read has at a step.
-    fn last(&self, read: &Read, step: i64) -> i64 {
+    /// The numbers of the windows that a read covers at a step.
+    fn windows(&self, read: &Read, step: i64) -> Range<i64> {
         let time = match read.moment {
             Moment::Step => step,
             Moment::Start => self.asked.start,
             Moment::End => self.asked.end,
             Moment::At(time) => time,
         };
-        (time - read.offset_ms).div_euclid(self.window_ms())
+        let time = time - read.offset_ms;
+        if read.range_ms > 0 {
+            return self.windows_before(time, read.range_ms);
+        }
+        let window = time.div_euclid(self.window_ms());
+        window..window + 1
+    }
+
+    /// The windows of a range that ends at `end`. The last one is the last that begins before `end`.
+    fn windows_before(&self, end: i64, range_ms: i64) -> Range<i64> {
+        let first_from = |time: i64| (time - 1).div_euclid(self.window_ms()) + 1;
+        match self.is_tiled(range_ms) {
+            true => first_from(end - range_ms)..first_from(end),
+            false => first_from(end) - self.count(range_ms)..first_from(end),
+        }
+    }
+
+    /// Whether ranges of this length follow each other without gaps, as `[$__interval]` does in Grafana. Each window then belongs to
+    /// the step in which it begins: rounding the ranges up would count some windows twice.
+    fn is_tiled(&self, range_ms: i64) -> bool {
+        range_ms == self.asked.step && range_ms > self.window_ms()
     }
 
     /// The windows of a range: as many as cover its length.
@@ -108,7 +128,14 @@ impl Columns {
         let text = |ms: i64| display_duration(&Duration::from_millis(ms.unsigned_abs()));
         ranges.filter(|range_ms| range_ms % self.window_ms() != 0).map(move |range_ms| {
             let (written, read) = (text(range_ms), text(self.count(range_ms) * self.window_ms()));
-            format!("[{written}] was rounded to [{read}], because the resolution is {}", self.window)
+            match self.is_tiled(range_ms) {
+                true => format!(
+                    "the points cover different numbers of windows, because [{written}] is not a multiple of the \
+                     resolution, {}",
+                    self.window
+                ),
+                false => format!("[{written}] was rounded to [{read}], because the resolution is {}", self.window),
+            }
         })
     }
 
@@ -117,8 +144,8 @@ impl Columns {
     /// They do not overlap, even where the ranges of columns do: a page of a scan would grow by the number of overlaps.
     pub(super) fn periods(&self, read: &Read) -> Result<(Periods, Vec<Range<usize>>), PromqlError> {
         let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / self.window_ms());
-        let ends = self.times.iter().map(|time| self.last(read, *time) + 1);
-        let ranges: Vec<_> = ends.map(|end| possible(end - self.count(read.range_ms))..possible(end)).collect();
+        let windows = self.times.iter().map(|time| self.windows(read, *time));
+        let ranges: Vec<_> = windows.map(|windows| possible(windows.start)..possible(windows.end)).collect();
         let mut borders: Vec<_> = ranges.iter().flat_map(|range| [range.start, range.end]).collect();
         borders.sort_unstable();
         borders.dedup();

@@ -6,8 +6,12 @@ pub const QUERY_BYTES_MAX: usize = 16 * 1024;
 /// Operators and opening parentheses of a query. This bounds the depth of its tree, which is cloned, walked and dropped by recursion.
 pub const OPERATORS_MAX: usize = 128;
 
-/// Selectors of a query, each of which is a scan; and its regular expressions, each of which may compile to 10 MB.
+/// Selectors of a query, each of which is a scan, and its regular expressions.
 pub const SELECTORS_MAX: usize = 16;
+
+/// The estimated time to compile all regular expressions of a request, in microseconds. It allows `\w{200}`, which is nearly the
+/// largest expression that the parser compiles, or a list of names that fills a whole query.
+pub const REGEX_COST_MAX: u64 = 300_000;
 
 /// Steps of a range, as in Prometheus.
 pub const STEPS_MAX: i64 = 11_000;
@@ -26,6 +30,14 @@ const WORK_MAX: usize = 100_000_000;
 
 /// Bytes of an answer.
 pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
+
+/// Memory of a series besides its samples, and of a sample.
+const SERIES_BYTES: usize = 140;
+const SAMPLE_BYTES: usize = size_of::<Option<f64>>();
+
+/// Bytes of a series' labels and of a sample in a response, for usual names and numbers.
+const SERIES_TEXT_BYTES: usize = 130;
+const SAMPLE_TEXT_BYTES: usize = 30;
 
 /// Series or values of a label in a list.
 pub const LISTED_MAX: usize = 100_000;
@@ -76,6 +88,14 @@ impl Budget {
         self.check(series, columns)?;
         self.series += series;
         Ok(())
+    }
+
+    /// Estimates the memory that the query needs for the series that it holds, `more` others, their evaluation and the response.
+    pub fn bytes(&self, more: usize, columns: usize, steps: usize) -> usize {
+        let series = self.series + more;
+        // Operators make a new copy of their input.
+        let evaluation = 2 * series * (SERIES_BYTES + columns * SAMPLE_BYTES);
+        evaluation + RESPONSE_BYTES_MAX.min(series * (SERIES_TEXT_BYTES + steps * SAMPLE_TEXT_BYTES))
     }
 
     /// Counts samples that are about to be looked at.

@@ -4,7 +4,8 @@
 //!   text ──▶ syntax ──▶ lower ──▶ Plan ──▶ Columns ──▶ a Reading for each selector ──▶ evaluate ──▶ answer
 //! ```
 //!
-//! A sample is the figure of the window that holds its moment, so a series is a staircase. Steps that stand on the same stair in all
+//! A sample is the figure of the window that holds its moment, so a series is a staircase. A range ends at its evaluation time, so
+//! it does not include a window that begins there. Steps that stand on the same stair in all
 //! selectors are one *column*, which is computed once.
 
 mod aggregation;
@@ -18,6 +19,7 @@ mod lower;
 mod operator;
 mod plan;
 mod reading;
+mod regex_cost;
 mod response;
 mod selector;
 mod series;
@@ -34,3 +36,4 @@ pub use reading::Reading;
 pub use response::{Shape, render};
 pub use selector::Selector;
 pub use series::{APP, Labels};
+pub use syntax::check_regexes;

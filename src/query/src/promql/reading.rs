@@ -60,6 +60,16 @@ impl Reading {
         Ok(())
     }
 
+    /// Frees the caches of the regular expressions. Each thread that matches names gets a cache of its own, of up to 2 MiB.
+    pub fn drop_regex_caches(&mut self) {
+        self.read.apps = self.read.apps.clone();
+    }
+
+    /// Estimates the memory that the query needs if this read finds no more series.
+    pub fn bytes(&self, columns: &Columns) -> usize {
+        self.budget.bytes(self.fresh.len() + self.aggregated.len(), self.places.len(), columns.steps.len())
+    }
+
     /// Takes the totals of a page.
     pub fn add_totals(&mut self, totals: &[(usize, Rollup)]) {
         totals.iter().for_each(|(place, rollup)| add_to(&mut self.totals, *place, rollup, &self.sketch));

@@ -3,11 +3,17 @@
 //! It limits neither the depth of a query nor its regular expressions. It panics at a duration of `1e30` or `inf` seconds, and takes
 //! a part of a duration that does not fit 32 bits for zero.
 
-use super::limits::{OPERATORS_MAX, PromqlError, QUERY_BYTES_MAX, SELECTORS_MAX, bad};
+use super::limits::{OPERATORS_MAX, PromqlError, QUERY_BYTES_MAX, REGEX_COST_MAX, SELECTORS_MAX, bad};
+use super::regex_cost;
 use promql_parser::parser::Expr;
+use promql_parser::util::unquote_string;
 
 /// Any number of so many digits fits 32 bits.
 const DURATION_DIGITS_MAX: usize = 9;
+
+/// A compiled regular expression takes up to this much memory for each microsecond of its cost, and this much for its cache.
+const REGEX_BYTES_PER_COST: usize = 80;
+const REGEX_CACHE_BYTES: usize = 2 << 20;
 
 /// Reads a query.
 pub fn parse(text: &str) -> Result<Expr, PromqlError> {
@@ -23,7 +29,7 @@ pub fn check(text: &str) -> Result<(), PromqlError> {
             "the query is longer than {QUERY_BYTES_MAX} bytes: select apps by prefix, as in app_id=~\"shop-.*\""
         ));
     }
-    let code = without_texts(text).to_ascii_lowercase();
+    let code = split(text).code.to_ascii_lowercase();
     let words = code.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     let operators = words.filter(|word| ["and", "or", "unless", "atan2"].contains(word)).count()
         + code.matches(['(', '[', '+', '-', '*', '/', '%', '^', '<', '>']).count()
@@ -39,6 +45,7 @@ pub fn check(text: &str) -> Result<(), PromqlError> {
             "the query has more than {SELECTORS_MAX} regular expressions: split it into several queries"
         ));
     }
+    check_regexes([text])?;
     let mut durations = code.match_indices(['[', ':']).chain(code.match_indices("offset"));
     match durations.any(|(place, before)| is_too_long(&code[place + before.len()..])) {
         true => bad("a duration is too long or has an unsupported format: use a duration such as 90m or 30d"),
@@ -55,23 +62,59 @@ fn is_too_long(code: &str) -> bool {
     has_exponent || ["inf", "nan"].contains(&word) || numbers.any(|digits| digits.len() > DURATION_DIGITS_MAX)
 }
 
-/// A query with a space for each string and comment, which end where the parser takes them to.
-fn without_texts(text: &str) -> String {
-    let (mut code, mut letters) = (String::new(), text.chars());
-    while let Some(letter) = letters.next() {
+/// Checks that the regular expressions of all these queries or selectors are cheap enough to compile. Returns the memory that they
+/// need.
+pub fn check_regexes<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<usize, PromqlError> {
+    let mut cost: u64 = 0;
+    let mut count = 0;
+    // The parser reports invalid strings, before it compiles them.
+    for regex in texts.into_iter().flat_map(|text| split(text).regexes).flat_map(unquote_string) {
+        let Some(own) = regex_cost::estimate(&regex) else {
+            return bad(format!("parse error: illegal regex for {regex}"));
+        };
+        cost = cost.saturating_add(own);
+        count += 1;
+    }
+    if cost > REGEX_COST_MAX {
+        return bad(
+            "the regular expressions are too expensive to compile: use smaller repetition counts, and ASCII classes \
+             such as [a-zA-Z0-9_] instead of \\w, \\p{...} or Unicode classes with (?i)",
+        );
+    }
+    Ok(cost as usize * REGEX_BYTES_PER_COST + count * REGEX_CACHE_BYTES)
+}
+
+/// A query, split where the parser would split it.
+struct Parts<'a> {
+    /// The query with a space for each string and comment.
+    code: String,
+    /// The strings after `=~` and `!~`, with their quotes.
+    regexes: Vec<&'a str>,
+}
+
+fn split(text: &str) -> Parts<'_> {
+    let mut parts = Parts { code: String::new(), regexes: Vec::new() };
+    let mut letters = text.chars();
+    let mut follows_tilde = false;
+    loop {
+        let rest = letters.as_str();
+        let Some(letter) = letters.next() else { return parts };
         match letter {
             '#' => drop(letters.find(|letter| ['\r', '\n'].contains(letter))),
             '"' | '\'' | '`' => {
                 while letters.find(|within| [letter, '\\'].contains(within)) == Some('\\') {
                     letters.next();
                 }
+                if std::mem::take(&mut follows_tilde) {
+                    parts.regexes.push(&rest[..rest.len() - letters.as_str().len()]);
+                }
             }
             _ => {
-                code.push(letter);
+                follows_tilde |= letter == '~';
+                parts.code.push(letter);
                 continue;
             }
         }
-        code.push(' ');
+        parts.code.push(' ');
     }
-    code
 }

@@ -94,6 +94,29 @@ fn the_parser_is_spared_what_it_cannot_take() {
 }
 
 #[test]
+fn regular_expressions_are_rejected_by_their_cost_before_they_are_compiled() {
+    let query = |regex: &str| format!("x{{app_id=~ # any\n \"{}\"}}", regex.replace('\\', r"\\"));
+    let names: Vec<String> = (0..700).map(|number| format!(r"service\.{number:04}-eu-west")).collect();
+    for usual in [r"\w{1,200}", r"(?i)[\w-]+\.shop.*", r"[0-9a-f]{8}(-[0-9a-f]{4}){3}", "a{b}", &names.join("|")] {
+        assert!(Plan::parse(&query(usual)).is_ok(), "{usual}");
+    }
+    for expensive in [
+        format!("(?i){}", r"[\S]".repeat(3000)),
+        format!("(?i:{})", r"\p{Any}".repeat(100)),
+        format!(r"(?i){}\S{}", "[".repeat(100), "]".repeat(100)),
+        format!("(?i){}", "[ -\u{10ffff}]".repeat(100)),
+        r"((\w{9}){9}){9}".to_owned(),
+        r"{x}\w{999}".to_owned(),
+        "(.{4294967295}){4294967295}".to_owned(),
+    ] {
+        assert!(refusal(&query(&expensive)).contains("too expensive"), "{expensive}");
+    }
+    let two = [query(r"\w{200}"), query(r"\w{200}")];
+    assert!(refusal(&two.join("+")).contains("too expensive"));
+    assert!(check_regexes(two.iter().map(String::as_str)).is_err());
+}
+
+#[test]
 fn the_deepest_queries_fit_the_stack() {
     for (before, after) in [("(", ")"), ("abs(", ")"), ("-", ""), ("topk(1,", ")"), ("", "*2"), ("2^", "")] {
         let nested = |depth: usize| format!("{}hourmark_responses{}", before.repeat(depth), after.repeat(depth));

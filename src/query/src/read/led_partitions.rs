@@ -5,6 +5,7 @@
 use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
 use crate::state::{HourRow, Version};
 use cluster_base::PartitionId;
+use hourmark_auth::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, Scanned, StoredAt, StoredRollup,
@@ -60,6 +61,8 @@ pub struct LedPartitions {
     open: Arc<dyn LeaderReads>,
     sketch: SketchConfig,
     lateness: Duration,
+    /// Reduce and encode the pages of scans.
+    pub(super) workers: Arc<Workers>,
 }
 
 /// Pause before both reads are repeated, because a checkpoint was applied between them.
@@ -72,8 +75,9 @@ impl LedPartitions {
         open: Arc<dyn LeaderReads>,
         sketch: SketchConfig,
         lateness: Duration,
+        workers: Arc<Workers>,
     ) -> LedPartitions {
-        LedPartitions { stored, open, sketch, lateness }
+        LedPartitions { stored, open, sketch, lateness, workers }
     }
 
     /// How sketches divide values.

@@ -61,8 +61,9 @@ impl LedPartitions {
                 let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
                 // Only apps in the order of their names can be left for the next page. A ranking has few.
                 let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
-                let (kept, last) =
-                    EncodedAccumulator::encode(Accumulator::of(scanned, &keep, self.sketch()), bytes_max);
+                let sketch = self.sketch().clone();
+                let encode = move || EncodedAccumulator::encode(Accumulator::of(scanned, &keep, &sketch), bytes_max);
+                let (kept, last) = self.workers.run(None, encode).await;
                 Ok(LeaderResponse::Scan(ScanResponse { kept, through: last.or(through), is_undivided }))
             }
         }

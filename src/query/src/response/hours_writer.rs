@@ -42,6 +42,11 @@ impl HoursWriter {
         self.hash();
     }
 
+    /// The size of the response so far.
+    pub fn bytes(&self) -> usize {
+        self.body.len()
+    }
+
     /// Completes the answer. `next`: the hour that the next page begins with, if there is one.
     pub fn finish(mut self, next: Option<Hour>) -> SerializedResponse {
         self.body.extend_from_slice(br#"],"next":"#);

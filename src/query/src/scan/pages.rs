@@ -35,7 +35,6 @@ impl Query {
     pub async fn run_scan(&self, scan: Scan, consistency: &Consistency) -> Result<(Accumulator, Vec<AsOf>), Error> {
         let (keep, begin) = (scan.keep.clone(), Instant::now());
         let mut pages = self.pages(scan, consistency).await?;
-        let _permit = self.range_limit().acquire(consistency, Instant::now() + self.settings().read_timeout).await?;
         let (mut all, mut as_of) = (Accumulator::default(), BTreeMap::new());
         let too_long = |_| {
             let seconds = SCAN_TIME_MAX.as_secs();
@@ -44,7 +43,12 @@ impl Query {
             ))
         };
         while let Some((page, at)) = timeout_at(begin + SCAN_TIME_MAX, pages.try_next()).await.map_err(too_long)?? {
-            all.add(page, &keep, &self.settings().sketch);
+            let (keep, sketch) = (keep.clone(), self.settings().sketch.clone());
+            let add = move || {
+                all.add(page, &keep, &sketch);
+                all
+            };
+            all = self.compute(add).await;
             if let Some(at) = at {
                 as_of.entry(at.partition).or_insert(at);
             }
@@ -84,6 +88,7 @@ impl Query {
         if let Consistency::Local(token) = consistency {
             try_join_all(parts.iter().map(|(id, _)| self.wait_consumed(*id, token.offset(*id)))).await?;
         }
+        self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
         let query = self.clone();
         let of_parts = stream::iter(parts).map(move |(partition, apps)| {
             let first = ScanSelection { apps, after: None, periods: periods.clone(), reads_max: PAGE_READS };
@@ -145,7 +150,8 @@ impl Query {
         let (page, through, is_undivided) = if is_local {
             let stored = self.stored().scan(partition, selection).await?;
             let (through, is_undivided) = (stored.scanned.through.clone(), stored.scanned.is_undivided);
-            let gathered = Accumulator::of(stored.scanned, keep, &self.settings().sketch);
+            let (keep, sketch) = (keep.clone(), self.settings().sketch.clone());
+            let gathered = self.compute(move || Accumulator::of(stored.scanned, &keep, &sketch)).await;
             ((gathered, Some(AsOf::new(partition, &stored.at))), through, is_undivided)
         } else {
             let question = LeaderRequest::Scan(selection.clone(), keep.clone());
@@ -153,7 +159,8 @@ impl Query {
             let LeaderResponse::Scan(ScanResponse { kept, through, is_undivided }) = answer else {
                 return Err(mismatch(&answer));
             };
-            ((kept.decode().map_err(|error| Error::Failed(error.to_string()))?, None), through, is_undivided)
+            let decoded = self.compute(move || kept.decode()).await;
+            ((decoded.map_err(|error| Error::Failed(error.to_string()))?, None), through, is_undivided)
         };
         if is_undivided { Err(Error::Undivided) } else { Ok((page, through)) }
     }

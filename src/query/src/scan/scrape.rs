@@ -16,13 +16,15 @@ impl Query {
     /// The metrics of the `apps_max` apps with this prefix that have the most events in the running window, as the text of a scrape.
     /// If the leaders do not answer in time, it says so in `hourmark_apps_up`.
     pub async fn scrape(&self, prefix: &str, apps_max: usize) -> String {
+        // All scrapes together count as one API key, under a name that no key can have.
+        let query = self.for_request(Some("/metrics"));
         let now = self.conditions().now();
         let busiest = |window: Window| {
             let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
             let figure = Some(Statistic::Count);
             let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
             let (apps, periods) = (filters(None, prefix, ""), Periods(vec![running]));
-            self.run_scan(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
+            query.run_scan(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
         };
         let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
         let up = |value| gauge("hourmark_apps_up", "1 if the statistics of apps could be read, otherwise 0.", value);
@@ -36,6 +38,6 @@ impl Query {
             left_out,
         );
         let sketch = self.settings().sketch.clone();
-        up(1) + &left_out + &self.tasks().in_turn(move || exposition(&found.apps, &sketch)).await
+        up(1) + &left_out + &query.compute(move || exposition(&found.apps, &sketch)).await
     }
 }

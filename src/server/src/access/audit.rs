@@ -43,6 +43,8 @@ enum Stage {
     Unmentioned,
     DryRun,
     Begun,
+    /// The first record could not be stored, so the request has changed nothing.
+    Abandoned,
 }
 
 impl Audit {
@@ -81,6 +83,7 @@ impl Audit {
             return Ok(());
         }
         entry.store(record, DECISION_TIMEOUT).await.map_err(|error| {
+            lock(&entry.draft).0 = Stage::Abandoned;
             Problem::unavailable(
                 format!("nothing was changed, because the audit log cannot be written: {error}"),
                 RETRY_AFTER,
@@ -93,10 +96,11 @@ impl Audit {
     pub(super) async fn close(self, response: Response) -> Response {
         let Some(entry) = self.0 else { return response };
         let ((stage, record), status) = (lock(&entry.draft).clone(), response.status());
-        if stage == Stage::Begun || (stage == Stage::Unmentioned && status.is_success()) {
+        if matches!(stage, Stage::Begun | Stage::Abandoned) || (stage == Stage::Unmentioned && status.is_success()) {
             let outcome = match status.as_u16() {
                 ..400 => "done".to_owned(),
                 400..500 => format!("refused: {status}"),
+                _ if stage == Stage::Abandoned => format!("refused: {status}"),
                 _ => format!("not known: {status}"),
             };
             // The change is made, so its answer must not turn into a failure.

@@ -27,7 +27,7 @@ pub fn presented_secret(header: &[u8]) -> Option<Cow<'_, [u8]>> {
     Some(if password.len() > 1 { &password[1..] } else { user }.to_vec().into())
 }
 
-/// The limits of a request's key. The gate leaves nothing in the request of a key without any, which saves an allocation.
+/// The name and the limits of a request's key.
 #[derive(Debug)]
 pub struct Caller(pub RequestQuota);
 

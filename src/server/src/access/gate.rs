@@ -5,11 +5,12 @@ use crate::http::{Peer, Problem};
 use axum::http::StatusCode;
 use cluster::environment::Environment;
 use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
-use hourmark_auth::account::Account;
+use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
-use hourmark_metrics::AccessMetrics;
+use hourmark_metrics::{AccessMetrics, Resource};
 use hourmark_model::domain::EventTime;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -27,11 +28,12 @@ struct Shared {
     keyring: Keyring,
     refuses_plain: bool,
     cluster: OnceLock<Cluster>,
+    requests_per_key_max: AtomicU64,
     metrics: AccessMetrics,
 }
 
 impl KeyGate {
-    /// A gate that lets nothing but `/healthz` pass until it [follows](KeyGate::follow) keys. `admin_key` is one more, of this node
+    /// A gate that lets nothing but probes pass until it [follows](KeyGate::follow) keys. `admin_key` is one more, of this node
     /// alone.
     pub fn new(
         environment: &Environment,
@@ -41,7 +43,19 @@ impl KeyGate {
     ) -> KeyGate {
         let keyring = Keyring::new(admin_key, &environment.tasks);
         let environment = environment.clone();
-        KeyGate(Arc::new(Shared { environment, keyring, refuses_plain, cluster: OnceLock::new(), metrics }))
+        KeyGate(Arc::new(Shared {
+            environment,
+            keyring,
+            refuses_plain,
+            cluster: OnceLock::new(),
+            requests_per_key_max: AtomicU64::new(u64::MAX),
+            metrics,
+        }))
+    }
+
+    /// Limits the requests that each key may have in progress, so that no key can occupy all connections.
+    pub fn limit_requests_per_key(&self, requests_max: u64) {
+        self.0.requests_per_key_max.store(requests_max, Ordering::Relaxed);
     }
 
     /// Goes by these keys from now on.
@@ -57,6 +71,11 @@ impl KeyGate {
     /// Whether a request to this node needs a key.
     pub fn is_closed(&self) -> bool {
         self.0.keyring.table().is_none_or(|table| table.is_closed)
+    }
+
+    /// Whether this peer may make requests without a key.
+    pub(super) fn is_open_to(&self, peer: &Peer) -> bool {
+        !self.is_closed() && (peer.is_encrypted || !self.0.refuses_plain)
     }
 
     pub(super) fn environment(&self) -> &Environment {
@@ -116,6 +135,14 @@ impl KeyGate {
             }
             None => Ok(Some(account.clone())),
         }
+    }
+
+    /// Counts a request of this key until the result is dropped.
+    pub(super) fn begin_request(&self, account: &Arc<Account>) -> Result<InProgress, Problem> {
+        account.begin_request(self.0.requests_per_key_max.load(Ordering::Relaxed)).map_err(|denied| {
+            self.0.metrics.overload.report(Resource::Requests, Some(&account.name));
+            denied.into()
+        })
     }
 
     pub(super) fn admit(

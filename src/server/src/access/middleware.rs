@@ -2,7 +2,7 @@
 
 use super::audit::Audit;
 use super::caller::presented_secret;
-use super::gate::KeyGate;
+use super::gate::{KeyGate, RETRY_AFTER};
 use super::rules::{Requirement, changes_something};
 use crate::dashboard;
 use crate::http::{Gate, Peer, Problem, Routes, weight};
@@ -12,7 +12,9 @@ use axum::response::{IntoResponse, Response};
 use cluster::SecretHash;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hourmark_auth::account::InProgress;
 use std::future::ready;
+use std::sync::Arc;
 
 impl Gate for KeyGate {
     fn pass(&self, mut request: Request, peer: &Peer, routes: &Routes) -> BoxFuture<'static, Response> {
@@ -22,23 +24,59 @@ impl Gate for KeyGate {
         }
         let shown = request.headers().get(header::AUTHORIZATION);
         let secret = shown.and_then(|shown| presented_secret(shown.as_bytes())).map(|secret| SecretHash::of(&secret));
-        let account = match self.admit(secret, need, peer) {
-            Ok(account) => account,
+        // Probes of Kubernetes and load balancers have neither a key nor a client certificate. They are not counted as clients that
+        // still need a key or TLS.
+        let is_probe = secret.is_none() && need == Requirement::AnyKey && request.uri().path() == "/readyz";
+        if is_probe {
+            if let Err(starting) = self.table() {
+                return ready(starting.into_response()).boxed();
+            }
+            let response = routes.answer(request);
+            return if self.is_open_to(peer) { response } else { response.map(without_reason).boxed() };
+        }
+        let admitted = self.admit(secret, need, peer).and_then(|account| {
+            let in_progress = account.as_ref().map(|account| self.begin_request(account)).transpose()?;
+            Ok((account, in_progress))
+        });
+        let (account, in_progress) = match admitted {
+            Ok(admitted) => admitted,
             Err(problem) => {
                 self.metrics().refused.inc();
                 return ready(rejection(&request, problem)).boxed();
             }
         };
-        if let Some(account) = account.as_ref().filter(|account| account.is_limited()) {
-            request.extensions_mut().insert(account.clone());
+        let audit = changes_something(request.method(), need)
+            .then(|| Audit::open(self, &request, peer, account.as_deref(), secret, need));
+        if let Some(account) = account {
+            request.extensions_mut().insert(account);
         }
-        if !changes_something(request.method(), need) {
-            return routes.answer(request);
+        let response = match audit {
+            Some(audit) => {
+                request.extensions_mut().insert(audit.clone());
+                routes.answer(request).then(|response| audit.close(response)).boxed()
+            }
+            None => routes.answer(request),
+        };
+        match in_progress {
+            Some(in_progress) => response.map(|response| counted_until_sent(response, in_progress)).boxed(),
+            None => response,
         }
-        let audit = Audit::open(self, &request, peer, account.as_deref(), secret, need);
-        request.extensions_mut().insert(audit.clone());
-        routes.answer(request).then(|response| audit.close(response)).boxed()
     }
+}
+
+/// The server keeps this extension until the client has read the response, and compresses the response with a worker of that key.
+fn counted_until_sent(mut response: Response, request: InProgress) -> Response {
+    response.extensions_mut().insert(Arc::new(request));
+    response
+}
+
+/// Removes the reason from a failed readiness check: it can name nodes, addresses and partitions.
+fn without_reason(response: Response) -> Response {
+    if response.status().is_success() {
+        return response;
+    }
+    let detail = "the node is not ready; send an API key to see the reason";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retry_after(RETRY_AFTER).into_response()
 }
 
 /// Builds the response to a rejected request. A Basic challenge makes a browser show a login dialog. The dashboard has its own form,

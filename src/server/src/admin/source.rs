@@ -40,6 +40,11 @@ pub trait Source: Send + Sync + 'static {
     /// why nothing could be decided.
     async fn drain_node(&self, node: NodeId, drains: bool) -> Result<bool, String>;
 
+    /// Returns the nodes that are down but would be needed for a majority if `node` were removed; empty if the removal is safe.
+    async fn missing_for_removal(&self, _node: NodeId) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// Removes a node for good. Returns `false` if there is no such node, or if it is the last one.
     async fn remove_node(&self, node: NodeId) -> Result<bool, String>;
 

@@ -5,9 +5,11 @@ use axum::body::Body;
 use axum::http::header::{self, HeaderValue};
 use axum::http::{HeaderMap, Response, StatusCode};
 use bytes::Bytes;
-use cluster::environment::Tasks;
+use hourmark_auth::Workers;
+use hourmark_auth::account::InProgress;
 use hyper::body::Body as _;
 use std::io::Write as _;
+use std::sync::Arc;
 
 /// Smaller answers fit into one packet as they are.
 const BYTES_MIN: u64 = 1400;
@@ -35,11 +37,12 @@ impl AsRef<[u8]> for Compressed {
 }
 
 impl Encoding {
-    /// The one that a request asks for by name; zstd if it likes both, because that takes less time.
+    /// The one that a request names with the higher weight. gzip wins a tie: Grafana forwards the browser's `Accept-Encoding`, but
+    /// cannot decode zstd.
     pub fn wanted(headers: &HeaderMap) -> Option<Encoding> {
         headers.get(header::ACCEPT_ENCODING)?;
         let [gzip, zstd] = ["gzip", "zstd"].map(|name| weight(headers, &header::ACCEPT_ENCODING, name));
-        (gzip.max(zstd) > 0.0).then_some(if zstd >= gzip { Encoding::Zstd } else { Encoding::Gzip })
+        (gzip.max(zstd) > 0.0).then_some(if zstd > gzip { Encoding::Zstd } else { Encoding::Gzip })
     }
 
     fn name(self) -> &'static str {
@@ -69,12 +72,15 @@ pub fn is_worthwhile(response: &Response<Body>) -> bool {
 }
 
 /// Compresses an answer that [`is_worthwhile`].
-pub async fn compress(response: Response<Body>, encoding: Encoding, tasks: &Tasks) -> Response<Body> {
+pub async fn compress(response: Response<Body>, encoding: Encoding, workers: &Workers) -> Response<Body> {
     let (mut head, body) = response.into_parts();
     let original = axum::body::to_bytes(body, usize::MAX).await.expect("a body of a known size is in memory");
     let compressed = match original.len() {
         ..=INLINE_BYTES_MAX => encoding.compress(original),
-        _ => tasks.in_turn(move || encoding.compress(original)).await,
+        _ => {
+            let key = head.extensions.get::<Arc<InProgress>>().map(|request| request.key_name());
+            workers.acquire(key).await.run(move || encoding.compress(original)).await
+        }
     };
     head.headers.remove(header::CONTENT_LENGTH);
     head.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding.name()));
@@ -84,4 +90,23 @@ pub async fn compress(response: Response<Body>, encoding: Encoding, tasks: &Task
         *tag = HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()).expect("a header's value stays one");
     }
     Response::from_parts(head, compressed.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zstd_is_used_only_if_the_client_prefers_it() {
+        for (accepted, expected) in [
+            ("gzip, deflate, br, zstd", Some(Encoding::Gzip)),
+            ("zstd, gzip", Some(Encoding::Gzip)),
+            ("zstd, gzip;q=0.9", Some(Encoding::Zstd)),
+            ("zstd", Some(Encoding::Zstd)),
+            ("br", None),
+        ] {
+            let headers = HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_static(accepted))]);
+            assert_eq!(Encoding::wanted(&headers), expected, "{accepted}");
+        }
+    }
 }

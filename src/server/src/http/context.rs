@@ -1,5 +1,6 @@
 //! What all connections of a server share.
 
+use super::connections::Connections;
 use super::date::Dates;
 use super::gate::Gate;
 use super::limits::Limits;
@@ -7,8 +8,9 @@ use super::origins::Origins;
 use super::routes::Routes;
 use axum::http::HeaderValue;
 use cluster::environment::Environment;
+use hourmark_auth::Workers;
 use std::sync::{Arc, RwLock};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 /// The state that the tasks of all connections use.
 pub struct Context {
@@ -17,7 +19,8 @@ pub struct Context {
     pub limits: Limits,
     pub origins: Origins,
     pub gate: Arc<dyn Gate>,
-    pub connections: Arc<Semaphore>,
+    pub connections: Connections,
+    pub compressors: Workers,
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,
 }

@@ -1,30 +1,38 @@
-//! Gives every request an answer, also when its handler panics or takes too long.
+//! Gives every request an answer, also when its handler panics or takes too long, and abandons requests whose client is gone.
 
 use super::EVENTS_PATH;
 use super::compression::{self, Encoding};
+use super::connections::{Link, hold_until_sent};
 use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
-use super::gate::Peer;
+use super::kind::is_query_or_write;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use cluster::environment::read_lock;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use hyper::body::{Body as _, Incoming};
 use std::convert::Infallible;
 use std::future::ready;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+
+/// A request that runs for longer is abandoned when its client has closed the connection. Before that, a client may just have closed
+/// its sending side, as `nc` does, and still be waiting for the response. The two cannot be told apart.
+const HANG_UP_GRACE: Duration = Duration::from_secs(2);
+
+/// A response of up to this size is written in one step, so its connection counts as idle from then on.
+const SMALL_BYTES_MAX: u64 = 64 << 10;
 
 /// Answers one request, then reads and discards the rest of its body.
 pub fn answer(
     context: &Arc<Context>,
-    peer: &Peer,
+    link: &Arc<Link>,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<Body>, Infallible>> + Send + use<> {
     let (head, body) = request.into_parts();
@@ -32,20 +40,26 @@ pub fn answer(
     let (origin, encoding) = (context.origins.allowed(&head), Encoding::wanted(&head.headers));
     // HTTP/2 cannot linger, and some of its clients drop an answer that cuts their request off.
     let drain_bytes_max = if head.version == Version::HTTP_2 { u64::MAX } else { context.limits.drain_bytes_max };
+    // An operator's request runs to its end, so that the audit log gets its outcome. With HTTP/2, hyper drops a request that is reset.
+    let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
+    let in_progress = link.begin_request();
     // Begun here, and boxed: every open connection has room for the future below, which therefore holds no request.
     let begun = match context.origins.intercept(&head).or_else(|| without_length(&head)) {
         Some(response) => Ok(ready(response).boxed()),
         None => {
             let request = Request::from_parts(head, body.clone().map_or_else(Body::empty, Body::new));
-            catch_unwind(AssertUnwindSafe(|| context.gate.pass(request, peer, &read_lock(&context.routes))))
+            catch_unwind(AssertUnwindSafe(|| context.gate.pass(request, &link.peer, &read_lock(&context.routes))))
         }
     };
     let context = context.clone();
     async move {
-        let mut response = handle(&context, begun).await;
+        let mut response = handle(&context, begun, ends_with_client.then_some(&*in_progress.0)).await;
         if let Some(encoding) = encoding.filter(|_| compression::is_worthwhile(&response)) {
-            response = Box::pin(compression::compress(response, encoding, &context.environment.tasks)).await;
+            response = Box::pin(compression::compress(response, encoding, &context.compressors)).await;
         }
+        // A client that is slow to send the rest of its body, which needs no API key, must not keep other clients out.
+        let link = in_progress.0.clone();
+        drop(in_progress);
         // After a timeout, the client gets no more time to send the rest of the body.
         if let Some(body) = body
             && response.status() != StatusCode::REQUEST_TIMEOUT
@@ -53,6 +67,9 @@ pub fn answer(
             body.drain(drain_bytes_max, context.limits.drain_timeout).await;
         }
         context.origins.mark(response.headers_mut(), origin);
+        if response.body().size_hint().exact().is_none_or(|bytes| bytes > SMALL_BYTES_MAX) {
+            response = Box::pin(hold_until_sent(response, link.begin_request())).await;
+        }
         Ok(with_date(response, &context))
     }
 }
@@ -73,25 +90,47 @@ fn without_length(head: &Parts) -> Option<Response<Body>> {
     })
 }
 
-/// Answers `500` if the handler panics, and `408` if it takes too long.
+/// Answers `500` if the handler panics, and `408` if it takes too long or the client of `watched` is gone.
 ///
 /// Every request passes through here, whether a shortcut or the router answers it.
-async fn handle(context: &Context, begun: std::thread::Result<BoxFuture<'static, Response<Body>>>) -> Response<Body> {
-    let handled = async { AssertUnwindSafe(begun?).catch_unwind().await };
-    match timeout(context.limits.request_timeout, handled).await {
-        Ok(Ok(response)) => response,
-        Ok(Err(_)) => {
-            tracing::error!("an HTTP request handler panicked");
-            let detail = "the request failed with an internal error: see the node's log for the cause";
-            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", detail).into_response()
-        }
-        Err(_) => {
-            let seconds = context.limits.request_timeout.as_secs();
-            let detail =
-                format!("the request timed out after {seconds} s: on a slow connection, send smaller requests");
-            Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail).into_response()
-        }
+async fn handle(
+    context: &Context,
+    begun: std::thread::Result<BoxFuture<'static, Response<Body>>>,
+    watched: Option<&Link>,
+) -> Response<Body> {
+    let Ok(handler) = begun else { return panicked() };
+    let mut handler = AssertUnwindSafe(handler).catch_unwind().map(|outcome| outcome.unwrap_or_else(|_| panicked()));
+    match timeout(HANG_UP_GRACE, &mut handler).await {
+        Ok(response) => response,
+        Err(_) => Box::pin(finish_slow(context.limits.request_timeout, handler, watched)).await,
     }
+}
+
+/// Waits for a request that has run for [`HANG_UP_GRACE`].
+async fn finish_slow(
+    request_timeout: Duration,
+    handler: impl Future<Output = Response<Body>>,
+    watched: Option<&Link>,
+) -> Response<Body> {
+    let detail = tokio::select! {
+        biased;
+        response = handler => return response,
+        Some(()) = OptionFuture::from(watched.map(Link::closed)) => {
+            "the request was abandoned, because the client closed its side of the connection: keep the connection \
+             open until the response arrives".to_owned()
+        }
+        () = sleep(request_timeout.saturating_sub(HANG_UP_GRACE)) => {
+            let seconds = request_timeout.as_secs();
+            format!("the request timed out after {seconds} s: on a slow connection, send smaller requests")
+        }
+    };
+    Problem::new(StatusCode::REQUEST_TIMEOUT, "request_timeout", detail).into_response()
+}
+
+fn panicked() -> Response<Body> {
+    tracing::error!("an HTTP request handler panicked");
+    let detail = "the request failed with an internal error: see the node's log for the cause";
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", detail).into_response()
 }
 
 /// The answer of a server that has as many connections as it may.
@@ -112,7 +151,7 @@ mod tests {
 
     #[test]
     fn what_an_open_connection_holds_fits_the_allocators_cache() {
-        fn bytes<F>(_: impl FnOnce(&Arc<Context>, &Peer, Request<Incoming>) -> F) -> usize {
+        fn bytes<F>(_: impl FnOnce(&Arc<Context>, &Arc<Link>, Request<Incoming>) -> F) -> usize {
             size_of::<F>()
         }
         // The per-thread cache of glibc's malloc.

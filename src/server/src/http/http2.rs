@@ -2,15 +2,14 @@
 //!
 //! The server's limits count on one request a connection. So here each request counts as a connection of its own until its answer is sent.
 
+use super::connections::{Link, hold_until_sent};
 use super::context::Context;
 use super::dispatch::{answer, busy};
-use super::gate::Peer;
 use axum::body::Body;
 use axum::http::{Request, Response};
 use bytes::Bytes;
 use cluster::environment::Tasks;
-use http_body_util::BodyExt as _;
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -19,7 +18,7 @@ use std::io::Cursor;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
-use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 /// Requests of one connection at a time: the least that RFC 9113 recommends.
@@ -41,23 +40,10 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
     }
 }
 
-/// The body of an answer, with what is given back once it is sent.
-struct Unsent {
-    body: Bytes,
-    _permit: OwnedSemaphorePermit,
-    _open: watch::Receiver<()>,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.body
-    }
-}
-
 /// Serves `stream`, of which `read` was read already, until it closes, fails, is idle or old, or the server stops.
 pub async fn serve(
     context: &Arc<Context>,
-    peer: &Arc<Peer>,
+    link: &Arc<Link>,
     read: Bytes,
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> hyper::Result<()> {
@@ -66,7 +52,7 @@ pub async fn serve(
     let (limits, requested, open) = (&context.limits, Notify::new(), watch::Sender::new(()));
     let service = service_fn(|request| {
         requested.notify_one();
-        counted(Arc::clone(context), Arc::clone(peer), request, open.subscribe())
+        counted(Arc::clone(context), Arc::clone(link), request, open.subscribe())
     });
     let connection = http2::Builder::new(Executor(context.environment.tasks.clone()))
         .timer(TokioTimer::new())
@@ -103,20 +89,12 @@ pub async fn serve(
 /// Answers a request if the server has room for it. `open` is dropped when the answer is sent.
 async fn counted(
     context: Arc<Context>,
-    peer: Arc<Peer>,
+    link: Arc<Link>,
     request: Request<Incoming>,
     open: watch::Receiver<()>,
 ) -> Result<Response<Body>, Infallible> {
-    let Ok(permit) = Arc::clone(&context.connections).try_acquire_owned() else { return Ok(busy(&context)) };
-    let (head, body) = answer(&context, &peer, request).await?.into_parts();
-    // A streamed body may be of any size, and may fail.
-    if body.size_hint().exact().is_none() {
-        let body = body.map_frame(move |frame| {
-            let _held = (&permit, &open);
-            frame
-        });
-        return Ok(Response::from_parts(head, Body::new(body)));
-    }
-    let body = axum::body::to_bytes(body, usize::MAX).await.expect("a body of a known size is in memory");
-    Ok(Response::from_parts(head, Bytes::from_owner(Unsent { body, _permit: permit, _open: open }).into()))
+    let in_progress = link.begin_request();
+    let Some(place) = context.connections.acquire_place().await else { return Ok(busy(&context)) };
+    let response = answer(&context, &link, request).await?;
+    Ok(hold_until_sent(response, (in_progress, place, open)).await)
 }

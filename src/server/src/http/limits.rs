@@ -15,8 +15,9 @@ pub struct Limits {
     pub refusals_max: usize,
     /// Bytes of a request's line and headers. 16 KiB: the longest app id, percent-encoded, takes 768.
     pub header_bytes_max: usize,
-    /// How long a connection may stay without a complete request header, between requests and while one is sent. 75 s is above the
-    /// minute for which proxies and clients keep idle connections.
+    /// How long a connection may stay without a complete request header, between requests and while one is sent. 620 s is above the
+    /// ten minutes for which Google's load balancers keep idle connections, the longest among common clients: a request that meets a
+    /// closing connection fails. Idle connections are closed earlier if new ones need their place.
     pub header_timeout: Duration,
     /// With TLS, how long a client may take for its first byte and the handshake.
     pub handshake_timeout: Duration,
@@ -50,7 +51,7 @@ impl Default for Limits {
             connections_max: 4096,
             refusals_max: 64,
             header_bytes_max: 16 * 1024,
-            header_timeout: Duration::from_secs(75),
+            header_timeout: Duration::from_secs(620),
             handshake_timeout: Duration::from_secs(10),
             request_timeout: REQUEST_TIMEOUT,
             drain_bytes_max: 64 << 20,

@@ -9,6 +9,7 @@
 //! server's [`Gate`] first.
 
 mod compression;
+mod connections;
 mod context;
 mod date;
 pub mod description;
@@ -18,6 +19,7 @@ mod error;
 mod gate;
 mod http2;
 mod json;
+mod kind;
 mod limits;
 mod negotiation;
 mod origins;
@@ -108,6 +110,9 @@ pub mod testing {
     use super::*;
     use axum::body::Body;
     use axum::http::{HeaderMap, Request, Response};
+    use hourmark_auth::key::Key;
+    use hourmark_auth::quota::Quota;
+    use hourmark_auth::{Account, Scope};
     use http_body_util::BodyExt;
     use hyper::body::Body as _;
 
@@ -159,6 +164,19 @@ pub mod testing {
     async fn seen(response: Response<Body>) -> Seen {
         let (parts, body) = response.into_parts();
         Seen { status: parts.status, headers: parts.headers, body: body.collect().await.unwrap().to_bytes() }
+    }
+
+    /// Marks a request as the gate does for an API key with this name.
+    pub fn with_key(name: &str, request: Request<Body>) -> Request<Body> {
+        with_quota(name, Quota::default(), request)
+    }
+
+    /// Like [`with_key`], for a key with a quota.
+    pub fn with_quota(name: &str, quota: Quota, mut request: Request<Body>) -> Request<Body> {
+        let hash = cluster::SecretHash::of(name.as_bytes());
+        let key = Key { hash, rights: [].into(), apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
+        request.extensions_mut().insert(Arc::new(Account::new(name, key)));
+        request
     }
 
     /// Gets a path.

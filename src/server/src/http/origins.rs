@@ -3,8 +3,8 @@
 //! A browser sends some requests of any page without asking first, and only hides their answers: a `POST` without a media type, for one.
 //! It names the page in `Origin`, which the page cannot change. Programs that are no browsers send no `Origin`, and pass.
 
-use super::EVENTS_PATH;
 use super::error::Problem;
+use super::kind::is_query_or_write;
 use axum::http::header::{self, HeaderValue};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -41,7 +41,7 @@ impl Origins {
         let why = match (self.allowed(head), &head.method) {
             (None, _) => "to let this origin query and send events, add it to --cors-origins on the nodes",
             (Some(_), &Method::OPTIONS) => return Some(preflight()),
-            (Some(_), &Method::POST) if head.uri.path() == EVENTS_PATH => return None,
+            (Some(_), &Method::POST) if is_query_or_write(head) => return None,
             (Some(_), _) => "pages of other origins can only query and send events",
         };
         let detail = format!("cross-origin request from {origin} rejected: {why}");
@@ -126,6 +126,7 @@ mod tests {
         for allowed in ["https://good.test", "*"] {
             let answers = requests.map(|request| intercepted(allowed, request, &[("origin", "https://good.test")]));
             assert_eq!(answers, [None, None, Some(204), Some(403), Some(403)]);
+            assert_eq!(intercepted(allowed, "POST /api/v1/query_range", &[("origin", "https://good.test")]), None);
         }
     }
 }

@@ -4,6 +4,7 @@
 //! from each other: from one that sends its header byte by byte, one that never reads its answer, one that opens more connections than a
 //! node can hold.
 
+use super::connections::{Connections, Link, LinkStream};
 use super::context::Context;
 use super::date::Dates;
 use super::dispatch::{answer, busy};
@@ -14,9 +15,11 @@ use super::limits::Limits;
 use super::origins::Origins;
 use super::routes::Routes;
 use axum::http::{HeaderValue, Request, header};
-use cluster::environment::{Environment, Listener, Stream, write_lock};
-use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol, WatchedStream};
+use cluster::environment::{Environment, Listener, write_lock};
+use cluster::listener::{Connection, Dropped, Encryption, Port, Protocol};
 use cluster::tls::Tls;
+use hourmark_auth::Workers;
+use hourmark_metrics::{HttpMetrics, Resource};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -43,6 +46,7 @@ pub struct BoundServer {
     environment: Environment,
     listener: Box<dyn Listener>,
     address: String,
+    metrics: HttpMetrics,
 }
 
 impl BoundServer {
@@ -50,7 +54,12 @@ impl BoundServer {
     pub async fn listen(environment: &Environment, address: &str) -> io::Result<BoundServer> {
         let listener = environment.network.listen(address).await?;
         let address = listener.local_address()?;
-        Ok(BoundServer { environment: environment.clone(), listener, address })
+        Ok(BoundServer { environment: environment.clone(), listener, address, metrics: HttpMetrics::default() })
+    }
+
+    /// Makes the server report its connections in `metrics`.
+    pub fn reporting_to(self, metrics: HttpMetrics) -> BoundServer {
+        BoundServer { metrics, ..self }
     }
 
     /// The address that is being listened on, with the real port.
@@ -86,7 +95,8 @@ impl BoundServer {
             limits,
             origins,
             gate,
-            connections,
+            compressors: Workers::new(&self.environment.tasks, Resource::QueryCpu, &self.metrics.overload),
+            connections: Connections::new(connections, self.metrics),
             stopped,
             dates: Dates::default(),
         });
@@ -126,16 +136,27 @@ impl Server {
 
 impl Protocol for Context {
     async fn serve(self: Arc<Self>, connection: Connection) {
-        let Connection { stream, address, encryption, is_over_limit, place } = connection;
+        let Connection { stream, address, encryption, is_over_limit, mut place } = connection;
+        let link = Link::new(Peer { address, is_encrypted: encryption != Encryption::Plain }, stream);
         if is_over_limit {
-            Box::pin(refuse(self, stream)).await;
-        } else {
-            serve(self, Arc::new(Peer { address, is_encrypted: encryption != Encryption::Plain }), stream).await;
+            match Box::pin(self.connections.acquire_place()).await {
+                Some(freed) => place = freed,
+                None => return Box::pin(refuse(&self, link)).await,
+            }
         }
-        drop(place);
+        let registration = self.connections.register(&link);
+        tokio::select! {
+            biased;
+            () = serve(&self, &link) => {}
+            () = link.evicted() => {}
+        }
+        drop((registration, link, place));
     }
 
     fn dropped(&self, address: &str, why: &Dropped) {
+        if matches!(why, Dropped::TooMany) {
+            self.connections.report_full();
+        }
         match why {
             Dropped::Accept(error) => tracing::warn!(%error, "cannot accept an HTTP connection"),
             _ => tracing::debug!(address, %why, "HTTP connection dropped"),
@@ -143,11 +164,9 @@ impl Protocol for Context {
     }
 }
 
-type ClientStream = WatchedStream<Box<dyn Stream>>;
-
 /// Serves one connection until it closes, fails, idles too long or the server stops.
-async fn serve(context: Arc<Context>, peer: Arc<Peer>, mut stream: ClientStream) {
-    let ended = serve_requests(&context, &peer, &mut stream).await;
+async fn serve(context: &Arc<Context>, link: &Arc<Link>) {
+    let ended = serve_requests(context, link).await;
     if let Err(error) = &ended {
         tracing::debug!(%error, "HTTP connection closed with an error");
     }
@@ -156,14 +175,14 @@ async fn serve(context: Arc<Context>, peer: Arc<Peer>, mut stream: ClientStream)
         tokio::select! {
             biased;
             _ = stopped.wait_for(|stopped| *stopped) => {}
-            _ = tokio::time::timeout(context.limits.request_timeout, linger(stream)) => {}
+            _ = tokio::time::timeout(context.limits.request_timeout, linger(LinkStream(link.clone()))) => {}
         }
     }
 }
 
-async fn serve_requests(context: &Arc<Context>, peer: &Arc<Peer>, stream: &mut ClientStream) -> hyper::Result<()> {
-    let service = service_fn(|request| answer(context, peer, request));
-    let mut connection = builder(&context.limits).serve_connection(TokioIo::new(stream), service);
+async fn serve_requests(context: &Arc<Context>, link: &Arc<Link>) -> hyper::Result<()> {
+    let service = service_fn(|request| answer(context, link, request));
+    let mut connection = builder(&context.limits).serve_connection(TokioIo::new(LinkStream(link.clone())), service);
     let mut stopped = context.stopped.clone();
     let ended = tokio::select! {
         // Polled in this order: a request that has been read is answered, also if the server stops now.
@@ -175,7 +194,7 @@ async fn serve_requests(context: &Arc<Context>, peer: &Arc<Peer>, stream: &mut C
         // Found out in this way, HTTP/2 costs the other clients nothing.
         Some(Err(error)) if error.is_parse_version_h2() => {
             let parts = connection.into_parts();
-            Box::pin(http2::serve(context, peer, parts.read_buf, parts.io.into_inner())).await
+            Box::pin(http2::serve(context, link, parts.read_buf, parts.io.into_inner())).await
         }
         Some(ended) => ended,
         None => {
@@ -188,15 +207,23 @@ async fn serve_requests(context: &Arc<Context>, peer: &Arc<Peer>, stream: &mut C
 /// How long a client over the limit may take to send the request that is refused.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Answers the first request of a connection over the limit with `503`.
-async fn refuse(context: Arc<Context>, stream: ClientStream) {
-    let shared = context.clone();
-    let service = service_fn(move |_: Request<Incoming>| {
-        let mut response = busy(&shared);
-        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-        async move { Ok::<_, Infallible>(response) }
+/// Served over the limit too: a liveness probe must not get a busy node killed, and the metrics must show why it is busy.
+const MONITORING_PATHS: [&str; 2] = ["/healthz", "/metrics"];
+
+/// Answers the first request of a connection over the limit with `503`, unless it is for monitoring.
+async fn refuse(context: &Arc<Context>, link: Arc<Link>) {
+    let service = service_fn(|request: Request<Incoming>| {
+        let served = MONITORING_PATHS.contains(&request.uri().path()).then(|| answer(context, &link, request));
+        async move {
+            let mut response = match served {
+                Some(served) => served.await?,
+                None => busy(context),
+            };
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            Ok::<_, Infallible>(response)
+        }
     });
-    let connection = builder(&context.limits).serve_connection(TokioIo::new(stream), service);
+    let connection = builder(&context.limits).serve_connection(TokioIo::new(LinkStream(link.clone())), service);
     // It does not matter whether the client has received the refusal.
     let _ = tokio::time::timeout(REFUSAL_TIMEOUT, connection).await;
 }

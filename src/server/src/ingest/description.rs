@@ -2,7 +2,7 @@
 
 #![allow(dead_code, reason = "only their schemas are used")]
 
-use super::LineError;
+use super::response::LineError;
 use crate::http::Problem;
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;

@@ -8,8 +8,12 @@ use hourmark_ingest::Overloaded;
 use hourmark_ingest::intake::Error;
 use std::time::Duration;
 
+/// The code of a request that exceeds the node's budget for events in flight.
+pub const OVERLOADED: &str = "overloaded";
+
 /// The advice for refusals after which some events may count.
-const RETRY_IS_SAFE: &str = "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence";
+const RETRY_IS_SAFE: &str =
+    "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence, or if the request has deduplicate=true";
 
 /// When to retry at an overloaded node, or if a partition has no leader.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -38,7 +42,7 @@ pub fn overloaded(error: Overloaded) -> Problem {
         return denied.into();
     }
     let detail = format!("{error}, and nothing was stored: retry later");
-    Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail).retry_after(RETRY_AFTER)
+    Problem::new(StatusCode::TOO_MANY_REQUESTS, OVERLOADED, detail).retry_after(RETRY_AFTER)
 }
 
 /// The error response for an error of [`Intake::accept`](hourmark_ingest::Intake::accept).
@@ -75,6 +79,10 @@ pub fn rejection(error: Error) -> Problem {
             let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}");
             Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_producers", detail).retry_after(RETRY_AFTER_PRODUCERS)
         }
+        Error::CannotDeduplicate => Problem::unavailable(
+            format!("{error}: run `hourmark status` to find the nodes that need an upgrade"),
+            RETRY_AFTER,
+        ),
         Error::Append(AppendError::DiskFull) => {
             let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}. Queries still work");
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "disk_full", detail).retry_after(RETRY_AFTER_DISK)

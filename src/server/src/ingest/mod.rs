@@ -5,28 +5,27 @@ mod errors;
 mod headers;
 mod parameters;
 mod receive;
+mod response;
 #[cfg(test)]
 mod tests;
 
 use crate::access::Caller;
 use crate::http::description::Binary;
 use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut};
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::post;
-use axum::{Json, Router};
 use description::{BadRequest, Event};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use headers::Headers;
 use hourmark_auth::RequestQuota;
 use hourmark_ingest::intake::{Intake, Receipt, Sent, Translation};
-use hourmark_model::domain::format_duration;
-use hourmark_model::format::Token;
-use hourmark_readers::Reason;
+use hourmark_metrics::Resource;
 use parameters::Parameters;
-use serde::{Serialize, Serializer};
+use response::{Forbidden, LineError, ReceiptResponse};
 use std::sync::Arc;
 use utoipa::OpenApi;
 
@@ -55,74 +54,11 @@ impl Shortcut for EventsShortcut {
 )]
 struct Api;
 
-/// The result of an ingest request.
-#[derive(Debug, Serialize, utoipa::ToSchema)]
-#[schema(as = ReceiptAnswer)]
-struct ReceiptResponse {
-    /// The number of events that this attempt counted. They are fsynced on a majority of replicas.
-    #[schema(example = 998)]
-    accepted: u64,
-    /// The number of events that an earlier attempt already counted.
-    #[schema(example = 0)]
-    duplicate: u64,
-    /// The number of rejected lines.
-    #[schema(example = 2)]
-    rejected: u64,
-    /// The first rejected lines: up to `errors_max`, which is 100 by default.
-    errors: Vec<LineError>,
-    /// Identifies this write. Pass it as `after` to a query whose result must include these events.
-    #[schema(value_type = String, example = "0.123-3.456")]
-    #[serde(serialize_with = "as_text")]
-    token: Token,
-    /// How the body was parsed. Absent for the native format.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, example = "JMeter (app: label; timestamp: timeStamp; response time: elapsed in ms)")]
-    read_as: Option<String>,
-    /// Warnings about accepted events that look wrong, such as a response time of several days.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-fn as_text<S: Serializer>(token: &Token, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(token)
-}
-
-/// A rejected line.
-#[derive(Debug, Serialize, utoipa::ToSchema)]
-struct LineError {
-    /// The line number, starting at 1 and including blank lines. In a JSON array, the position of the element.
-    #[schema(minimum = 1, example = 17)]
-    line: u64,
-    /// The stable error code.
-    #[schema(example = "bad_timestamp")]
-    code: &'static str,
-    /// The invalid field, if the error concerns one field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, example = "timestamp")]
-    field: Option<&'static str>,
-    /// A description of the error.
-    message: String,
-}
-
-/// The refusal of a request without a single good line: a problem and a receipt in one.
-#[derive(Debug, Serialize)]
-struct AllRejected {
-    #[serde(flatten)]
-    problem: Problem,
-    #[serde(flatten)]
-    receipt: ReceiptResponse,
-}
-
-/// The code of a request without a single good line.
-const ALL_REJECTED: &str = "all_lines_rejected";
-
-/// The code of a strict request with a refused line.
-const SOME_REJECTED: &str = "lines_rejected";
-
 /// Ingests events.
 ///
 /// The node responds once all accepted events are durable. With `Hourmark-Producer` and `Hourmark-Sequence`, a request
-/// is safe to retry on any node and is counted once. Without these headers, a retry may count the events twice.
+/// is safe to retry on any node and is counted once. Without these headers or `deduplicate=true`, a retry may count the
+/// events twice.
 ///
 /// CSV, load test results, access logs, OTLP traces and JSON with other field names are detected from the content.
 #[utoipa::path(
@@ -130,7 +66,8 @@ const SOME_REJECTED: &str = "lines_rejected";
     path = "/v1/events",
     tag = "ingest",
     params(
-        ("errors_max" = Option<usize>, Query, maximum = 16384, description = "The maximum number of rejected lines to list. Default: 100"),
+        ("errors_max" = Option<usize>, Query, maximum = 16384, description = "The maximum number of rejected lines to list. By default, up to 100 lines that fit into a response of 4 KB"),
+        ("deduplicate" = Option<bool>, Query, description = "Count a request only once if the same body is sent again with the same URL and content type within two hours, or sooner if the cluster gets more than 65,536 such requests per hour. For senders that cannot set `Hourmark-Sequence`"),
         ("strict" = Option<bool>, Query, description = "Reject the whole request with status 400 if any line is invalid"),
         ("app" = Option<String>, Query, max_length = 256, description = "The field that contains the app name. Use a.b for a nested field"),
         ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
@@ -157,6 +94,7 @@ const SOME_REJECTED: &str = "lines_rejected";
     responses(
         (status = 200, description = "All valid lines are stored durably", body = ReceiptResponse),
         (status = 400, description = "All lines are invalid, a strict request has an invalid line, a parameter or header is invalid, or the body is corrupt or has an unknown format", body = BadRequest, content_type = "application/problem+json"),
+        (status = 403, description = "`app_not_allowed`, `not_allowed` or `foreign_origin`", body = Forbidden, content_type = "application/problem+json"),
         (status = 409, description = "`sequence_reused` or `sequence_expired`: this attempt counted nothing; `partly_refused`: some events may have been counted", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "`too_large`: split the body into several requests", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "`unsupported_media_type` or `unsupported_encoding`", body = Problem, content_type = "application/problem+json"),
@@ -166,19 +104,31 @@ const SOME_REJECTED: &str = "lines_rejected";
 )]
 fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Output = Response> + Send + use<> {
     // Read here, so that the future holds no headers until the events are durable.
-    let headers =
+    let options =
         Parameters::of(request.uri()).and_then(|parameters| Ok((parameters, Headers::of(request.headers())?)));
-    let (Caller(allowance), body) = (Caller::of(request.extensions()), request.into_body());
+    let errors_max = options.as_ref().ok().and_then(|(parameters, _)| parameters.errors_max);
+    // The first goes with the request's permit, which may outlive the request.
+    let Caller(allowance) = Caller::of(request.extensions());
+    let Caller(key) = Caller::of(request.extensions());
+    let body = request.into_body();
     async move {
-        let receipt = match headers {
+        let outcome = match options {
             Ok((parameters, headers)) => accept(&intake, allowance, parameters, headers, body).await,
             Err(problem) => Err(problem),
         };
-        let response = receipt
-            .map_or_else(Problem::into_response, |(receipt, translation)| response(&intake, receipt, translation));
-        intake.metrics().requests.inc();
+        let metrics = intake.metrics();
+        let response = match outcome {
+            Ok((receipt, translation)) => response::of_receipt(&intake, receipt, translation, errors_max),
+            Err(problem) => {
+                if problem.code == errors::OVERLOADED {
+                    metrics.overload.report(Resource::WriteMemory, key.key_name());
+                }
+                response::of_problem(problem, &key, errors_max)
+            }
+        };
+        metrics.requests.inc();
         if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-            intake.metrics().refused.inc();
+            metrics.refused.inc();
         }
         response
     }
@@ -187,60 +137,25 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 async fn accept(
     intake: &Intake,
     allowance: RequestQuota,
-    Parameters { errors_max, is_strict, mapping }: Parameters,
+    Parameters { is_strict, deduplicate, mapping, .. }: Parameters,
     headers: Headers,
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
-    let Headers { declared, encoding, producer, length } = headers;
+    let Headers { declared, encoding, mut producer, length } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let sent = Sent { declared, encoding, bytes, mapping, is_strict };
+    let mut sent = Sent { declared, encoding, bytes, mapping, is_strict };
+    if let Some(options) = deduplicate.filter(|_| producer.is_none()) {
+        let identity;
+        (sent, permit, identity) =
+            Box::pin(intake.identify_by_body(sent, &options, permit)).await.map_err(errors::rejection)?;
+        producer = Some(identity);
+    }
     let (body, permit, mut translation) = intake.translate(sent, permit).await.map_err(errors::rejection)?;
     let mut receipt = match body {
         Some(body) => intake.accept(body, producer, permit).await.map_err(errors::rejection)?,
         None => Receipt::default(),
     };
     intake.translate_back(&mut translation, &mut receipt).await;
-    receipt.rejections.listed.truncate(errors_max);
     Ok((receipt, translation))
-}
-
-fn response(intake: &Intake, receipt: Receipt, translation: Translation) -> Response {
-    let Translation { read_as, hint, is_strict, .. } = translation;
-    let Receipt { accepted, duplicate, rejections, token } = receipt;
-    let error = |&(line, reason): &(u64, Reason)| {
-        let message = rejections.message(line, reason) + &by_the_clock(intake, reason).unwrap_or_default();
-        LineError { line, code: reason.code(), field: reason.field().map(|field| field.name()), message }
-    };
-    let errors = rejections.listed.iter().map(error).collect();
-    let (rejected, warnings) = (rejections.count, rejections.warnings);
-    let receipt = ReceiptResponse { accepted, duplicate, rejected, errors, token, read_as, warnings };
-    if receipt.rejected == 0 || accepted + duplicate > 0 {
-        return Json(receipt).into_response();
-    }
-    let detail = match (receipt.rejected, receipt.errors.first()) {
-        _ if let Some(hint) = hint => format!("no events were accepted: {hint}"),
-        (lines, Some(first)) if is_strict => {
-            format!(
-                "no events were accepted, because the request is strict; rejected lines: {lines}; line {}: {}",
-                first.line, first.message
-            )
-        }
-        (1, Some(only)) => format!("no events were accepted: {}", only.message),
-        (lines, Some(first)) => format!("all {lines} lines were rejected; line {}: {}", first.line, first.message),
-        (_, None) => "no events were accepted: resend the request without errors_max=0 to see the errors".to_owned(),
-    };
-    let problem = Problem::new(StatusCode::BAD_REQUEST, if is_strict { SOME_REJECTED } else { ALL_REJECTED }, detail);
-    Problem::with_more(StatusCode::BAD_REQUEST, &AllRejected { problem, receipt })
-}
-
-/// What the message of a rule that goes by this node's clock adds: its time, because it may be the clock that is wrong.
-fn by_the_clock(intake: &Intake, reason: Reason) -> Option<String> {
-    let (setting, limit) = match reason {
-        Reason::TimestampInFuture => intake.settings().future_max.map(|limit| ("max_future", limit)),
-        Reason::TimestampOutOfRange => intake.settings().age_max.map(|limit| ("event_age_max", limit)),
-        _ => None,
-    }?;
-    let now = jiff::Timestamp::UNIX_EPOCH.checked_add(intake.now()).unwrap_or(jiff::Timestamp::MAX);
-    Some(format!(": the node's time is {now:.0}, and {setting} is {}", format_duration(limit)))
 }

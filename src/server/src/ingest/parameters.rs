@@ -1,6 +1,6 @@
 //! Reads the query parameters of a request with events.
 
-use crate::http::{Problem, read_parameters};
+use crate::http::{Problem, flag, read_parameters};
 use axum::http::Uri;
 use hourmark_model::domain::AppId;
 use hourmark_readers::{Mapping, OptionStyle, REJECTIONS_LISTED_MAX};
@@ -8,17 +8,16 @@ use serde::Deserialize;
 use std::fmt::Display;
 use std::str::FromStr;
 
-/// Refused lines that are listed unless a request asks for more.
-const ERRORS_LISTED_DEFAULT: usize = 100;
-
 /// The longest name of a field, in letters.
 const NAME_MAX: usize = 256;
 
 /// The parameters, checked.
 pub struct Parameters {
-    /// The number of refused lines to list.
-    pub errors_max: usize,
+    /// The number of rejected lines to list; `None` for the default.
+    pub errors_max: Option<usize>,
     pub is_strict: bool,
+    /// With `deduplicate=true`, the query string, which is a part of the request's identity.
+    pub deduplicate: Option<Box<str>>,
     /// `None` if no option of it is given.
     pub mapping: Option<Box<Mapping>>,
 }
@@ -28,6 +27,7 @@ pub struct Parameters {
 struct RawParameters {
     errors_max: Option<String>,
     strict: Option<String>,
+    deduplicate: Option<String>,
     app: Option<String>,
     fixed_app: Option<String>,
     time: Option<String>,
@@ -42,18 +42,21 @@ impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         if uri.query().is_none() {
-            return Ok(Parameters { errors_max: ERRORS_LISTED_DEFAULT, is_strict: false, mapping: None });
+            return Ok(Parameters { errors_max: None, is_strict: false, deduplicate: None, mapping: None });
         }
         let given: RawParameters = read_parameters(uri)?;
-        let errors_max = given.errors_max.as_ref().map_or(Ok(ERRORS_LISTED_DEFAULT), |text| {
+        let errors_max = given.errors_max.as_ref().map(|text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
             number.ok_or_else(|| Problem::bad_parameter("errors_max", why()))
-        })?;
+        });
+        let errors_max = errors_max.transpose()?;
         let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
+        let deduplicate = flag("deduplicate", given.deduplicate.as_deref())?;
+        let deduplicate = uri.query().filter(|_| deduplicate).map(Box::from);
         let mapping = given.mapping()?;
-        Ok(Parameters { errors_max, is_strict, mapping: (!mapping.is_empty()).then(|| Box::new(mapping)) })
+        Ok(Parameters { errors_max, is_strict, deduplicate, mapping: (!mapping.is_empty()).then(|| Box::new(mapping)) })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Requests and answers as clients see them.
 
 mod files;
+mod shippers;
 
 use super::*;
 use crate::http::testing::{Seen, send};
@@ -158,12 +159,15 @@ async fn an_empty_body_is_no_events() {
     }
 }
 
+/// How many errors for the line `x` fit into a default response.
+const LISTED_BY_DEFAULT: usize = 30;
+
 #[tokio::test(start_paused = true)]
 async fn without_a_good_line_the_receipt_is_a_problem_too() {
     let seen = Site::new().post_lines("x\n".repeat(150)).await;
     assert_eq!(seen.refusal(), (400, "all_lines_rejected".to_owned()));
     assert_eq!(counts(&seen), (400, [0, 0, 150]));
-    assert_eq!(seen.json()["errors"].as_array().unwrap().len(), 100);
+    assert_eq!(seen.json()["errors"].as_array().unwrap().len(), LISTED_BY_DEFAULT);
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,7 +179,7 @@ async fn more_refused_lines_are_listed_where_that_is_asked_for() {
     };
     assert_eq!(listed("120").await.json()["errors"].as_array().unwrap().len(), 120);
     assert_eq!(listed("0").await.json()["errors"].as_array().unwrap().len(), 0);
-    assert_eq!(listed("").await.json()["errors"].as_array().unwrap().len(), 100, "as if not given");
+    assert_eq!(listed("").await.json()["errors"].as_array().unwrap().len(), LISTED_BY_DEFAULT, "as if not given");
     for (errors_max, name) in
         [("16385", "errors_max"), ("many", "errors_max"), ("1&errors_max=2", "errors_max"), ("1&foo=1", "foo")]
     {

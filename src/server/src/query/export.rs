@@ -25,6 +25,8 @@ use axum::routing::get;
 use bytes::Bytes;
 use file::{File, Format};
 use futures::stream::{self, TryStreamExt as _};
+use hourmark_auth::{Reservation, SharedLimit};
+use hourmark_metrics::Resource;
 use hourmark_model::domain::{Hour, QuarterHour, Window};
 use hourmark_model::format::{AppFilter, Periods};
 use hourmark_query::Query;
@@ -39,11 +41,11 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use utoipa::{IntoParams, OpenApi};
 
-/// Exports that a node sends at a time. Each holds a page and its rows, some 10 MB, for as long as its client takes.
-const EXPORTS_MAX: usize = 4;
+/// Exports that a node sends at a time, four for each API key. Each holds a slot for large queries for as long as its client takes,
+/// so this must stay well below the number of those slots.
+const EXPORTS_MAX: u32 = 8;
 
 /// The parameters of an export.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
@@ -109,7 +111,7 @@ pub struct Api;
 
 /// Its route.
 pub fn routes(query: Query) -> Router {
-    Router::new().route("/v1/export", get(export)).with_state((query, Arc::new(Semaphore::new(EXPORTS_MAX))))
+    Router::new().route("/v1/export", get(export)).with_state((query, Arc::new(SharedLimit::new(EXPORTS_MAX))))
 }
 
 /// Exports a file with one row per app, or one row per app and step.
@@ -134,12 +136,14 @@ pub fn routes(query: Query) -> Router {
     )
 )]
 async fn export(
-    State((query, places)): State<(Query, Arc<Semaphore>)>,
+    State((query, places)): State<(Query, Arc<SharedLimit>)>,
     caller: Caller,
     version: Version,
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let key = caller.0.key_name();
+    let query = query.for_request(key);
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let export = Export::parse(&query, &caller, read_parameters(&uri)?)?;
@@ -148,10 +152,11 @@ async fn export(
                        nginx, set proxy_http_version 1.1)";
             return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
         }
-        let busy = |_| {
-            to_problem(&Error::Unavailable(format!("this node is already running {EXPORTS_MAX} exports: retry later")))
+        let Some(place) = places.try_reserve(key, 1) else {
+            query.metrics().overload.report(Resource::Exports, key);
+            let why = "too many exports are running on this node: retry later, or use another node";
+            return Err(to_problem(&Error::Unavailable(why.to_owned())));
         };
-        let place = places.try_acquire_owned().map_err(busy)?;
         export.begin(&query, place).await.map_err(|error| to_problem(&error))
     };
     exchange.finish(response.await)
@@ -183,16 +188,16 @@ impl Export {
     }
 
     /// The response, of whose body nothing is read yet.
-    async fn begin(self, query: &Query, place: OwnedSemaphorePermit) -> Result<Response, Error> {
+    async fn begin(self, query: &Query, place: Reservation) -> Result<Response, Error> {
         let as_of = self.reach(query).await?;
         let Plan { periods, times, cut } = query.in_windows(|window| self.plan(query, window)).await?;
         let file = File::new(self.format, periods.clone(), self.measures, &query.settings().sketch)?;
         let scan = Scan { apps: self.apps, periods, keep: Reduction::Apps };
         // One at a time: a second page would lie half read, and run into its deadline, while a slow client takes the first.
         let pages = query.pages_at_once(scan, &self.consistency, 1).await?;
-        let tasks = query.tasks().clone();
+        let query = query.clone();
         let parts = stream::try_unfold((pages, Some(file), place), move |(mut pages, file, place)| {
-            let tasks = tasks.clone();
+            let query = query.clone();
             async move {
                 let Some(mut file) = file else { return Ok(None) };
                 let page = pages.try_next().await?;
@@ -200,7 +205,7 @@ impl Export {
                     Some((page, _)) => file.add(&page.apps).map(|bytes| (bytes, Some(file))),
                     None => file.finish().map(|bytes| (bytes, None)),
                 };
-                let (bytes, file) = tasks.in_turn(write).await?;
+                let (bytes, file) = query.compute(write).await?;
                 Ok::<_, Error>(Some((Bytes::from(bytes), (pages, file, place))))
             }
         });

@@ -6,6 +6,7 @@
 
 mod csv;
 mod export;
+mod limited;
 mod prometheus;
 mod range;
 mod respond;
@@ -18,8 +19,8 @@ mod top;
 use crate::access::Caller;
 use crate::http::{Endpoints, Problem, description, read_parameters};
 use axum::Router;
+use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
@@ -35,6 +36,7 @@ use hourmark_query::request::time_range::{TimeRange, Times};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
+use limited::Limited;
 use range::WithRange;
 use respond::NotFound;
 use respond::{Exchange, app_error_response, respond_with_hour, to_problem};
@@ -187,7 +189,7 @@ type PathOf<T> = Result<Path<T>, PathRejection>;
     )
 )]
 async fn hour(
-    State(query): State<Query>,
+    Limited(query): Limited,
     caller: Caller,
     path: PathOf<HourPath>,
     uri: Uri,
@@ -226,7 +228,7 @@ async fn hour(
     )
 )]
 async fn hours(
-    State(query): State<Query>,
+    Limited(query): Limited,
     caller: Caller,
     path: PathOf<AppPath>,
     uri: Uri,
@@ -271,7 +273,7 @@ async fn hours(
     )
 )]
 async fn summary(
-    State(query): State<Query>,
+    Limited(query): Limited,
     caller: Caller,
     path: PathOf<AppPath>,
     uri: Uri,
@@ -330,7 +332,7 @@ async fn summary(
         (status = 503, description = "`unavailable`: there is no majority, the query timed out, or the node has too many unread large responses", body = Problem, content_type = "application/problem+json")
     )
 )]
-async fn apps(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+async fn apps(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let parameters: AppsParameters = read_parameters(&uri)?;

@@ -8,11 +8,12 @@ mod run;
 #[cfg(test)]
 mod tests;
 
+use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
 use crate::access::Caller;
 use crate::http::Problem;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
@@ -21,7 +22,6 @@ use form::Form;
 use hourmark_auth::Scope;
 use hourmark_query::Query;
 use hourmark_query::error::Error;
-use hourmark_query::limits::RangeLimit;
 use hourmark_query::promql::{DISTRIBUTION, METRICS};
 use hourmark_query::request::Consistency;
 use serde_json::{Value, json};
@@ -29,28 +29,32 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Requests that are worked on at a time; further ones wait. Each may hold some 200 MB.
-const REQUESTS_MAX: usize = 4;
-
 /// A request is given up after this long.
 const TIME_MAX: Duration = Duration::from_secs(30);
+
+/// A dashboard sends dozens of queries at the same time and does not retry them, so they may wait for most of their time.
+const ADMISSION_WAIT_MAX: Duration = Duration::from_secs(25);
 
 /// The version of Prometheus whose API this is. Clients choose by it what they send.
 const API_VERSION: &str = "2.42.0";
 
-#[derive(Clone)]
-struct Api {
-    query: Query,
-    limit: Arc<RangeLimit>,
-}
-
-/// A request that has its turn.
+/// A request that is admitted.
 struct ApiRequest {
     query: Query,
     form: Form,
     scope: Option<Scope>,
     consistency: Consistency,
-    deadline: Instant,
+    /// Dropped with the request, see [`ApiRequest::check_alive`].
+    alive: Arc<()>,
+}
+
+impl ApiRequest {
+    /// Returns a check for loops off the async threads, which fails once the request has timed out or its client is gone. Nothing else
+    /// would stop a slow regular expression.
+    fn check_alive(&self) -> impl Fn() -> Result<(), Error> + Send + use<> {
+        let alive = Arc::downgrade(&self.alive);
+        move || if alive.strong_count() > 0 { Ok(()) } else { Err(too_long()) }
+    }
 }
 
 /// The routes.
@@ -67,24 +71,30 @@ pub fn routes(query: Query) -> Router {
         .route("/api/v1/query_exemplars", always(json!([])))
         .route("/api/v1/rules", always(json!({"groups": []})))
         .route("/api/v1/alerts", always(json!({"alerts": []})))
-        .with_state(Api { query, limit: Arc::new(RangeLimit::new(REQUESTS_MAX)) })
+        .with_state(query)
 }
 
 fn methods() -> MethodFilter {
     MethodFilter::GET.or(MethodFilter::POST)
 }
 
-fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(answer: fn(ApiRequest) -> F) -> MethodRouter<Api> {
-    on(methods(), move |State(api): State<Api>, request: Request| api.serve(request, answer))
+fn route<F: Future<Output = Result<String, Error>> + Send + 'static>(
+    answer: fn(ApiRequest) -> F,
+) -> MethodRouter<Query> {
+    on(methods(), move |Limited(query): Limited, request: Request| serve(query, request, answer))
 }
 
-fn always(data: Value) -> MethodRouter<Api> {
+fn always(data: Value) -> MethodRouter<Query> {
     on(methods(), move || std::future::ready(Json(json!({"status": "success", "data": data}))))
 }
 
-async fn label_values(State(api): State<Api>, name: Result<Path<String>, PathRejection>, request: Request) -> Response {
+async fn label_values(
+    Limited(query): Limited,
+    name: Result<Path<String>, PathRejection>,
+    request: Request,
+) -> Response {
     let name = name.map(|Path(name)| name).unwrap_or_default();
-    api.serve(request, move |asked| lists::values(asked, name)).await
+    serve(query, request, move |asked| lists::values(asked, name)).await
 }
 
 fn metadata(form: &Form) -> Result<String, Error> {
@@ -98,28 +108,27 @@ fn metadata(form: &Form) -> Result<String, Error> {
     Ok(json!({"status": "success", "data": data}).to_string())
 }
 
-impl Api {
-    async fn serve<F: Future<Output = Result<String, Error>>>(
-        self,
-        request: Request,
-        answer: impl FnOnce(ApiRequest) -> F,
-    ) -> Response {
-        let (query, no_headers) = (&self.query, HeaderMap::new());
-        let (exchange, deadline) = (Exchange::begin(query, &no_headers), Instant::now() + TIME_MAX);
-        let body = async {
-            let scope = Caller::of(request.extensions()).0.scope().cloned();
-            let form = Form::read(request).await?;
-            let consistency = super::consistency(query, form.get("consistency"), form.get("after"))?;
-            let _turn = self.limit.acquire(&consistency, deadline).await?;
-            let body = answer(ApiRequest { query: query.clone(), form, scope, consistency, deadline }).await?;
-            query.unread_limit().count(body.into())
-        };
-        let response = match timeout_at(deadline, body).await.unwrap_or_else(|_| Err(too_long())) {
-            Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
-            Err(error) => failure(&to_problem(&error)),
-        };
-        exchange.finish(Ok(response))
-    }
+async fn serve<F: Future<Output = Result<String, Error>>>(
+    query: Query,
+    request: Request,
+    answer: impl FnOnce(ApiRequest) -> F,
+) -> Response {
+    let no_headers = HeaderMap::new();
+    let exchange = Exchange::begin(&query, &no_headers);
+    let start = Instant::now();
+    let body = async {
+        let scope = Caller::of(request.extensions()).0.scope().cloned();
+        let form = Form::read(request).await?;
+        let consistency = super::consistency(&query, form.get("consistency"), form.get("after"))?;
+        query.admit(&consistency, start + ADMISSION_WAIT_MAX).await?;
+        let body = answer(ApiRequest { query: query.clone(), form, scope, consistency, alive: Arc::new(()) }).await?;
+        query.count_response(body.into())
+    };
+    let response = match timeout_at(start + TIME_MAX, body).await.unwrap_or_else(|_| Err(too_long())) {
+        Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
+        Err(error) => failure(&to_problem(&error)),
+    };
+    exchange.finish(Ok(response))
 }
 
 fn too_long() -> Error {

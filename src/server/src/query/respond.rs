@@ -77,13 +77,13 @@ impl<'a> Exchange<'a> {
         shape: Shape,
         as_of: Option<&(impl Serialize + Sync)>,
     ) -> Result<Response, Problem> {
-        let json = self.query.unread_limit().count(json).map_err(|error| to_problem(&error))?;
+        let json = self.query.count_response(json).map_err(|error| to_problem(&error))?;
         let convert = move || {
             let Table { bytes, next } = Table::of(&json, shape).expect("answers have their shape");
             let hash = xxh3_128(&bytes);
             (SerializedResponse::new(bytes, hash), next)
         };
-        let (answer, next) = self.query.tasks().in_turn(convert).await;
+        let (answer, next) = self.query.compute(convert).await;
         let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
         let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
         for (name, value) in [("vary", Some("accept".to_owned())), ("hourmark-next", next), ("hourmark-as-of", as_of)] {
@@ -107,7 +107,7 @@ impl<'a> Exchange<'a> {
         let tag = if is_weak { answer.weak_tag() } else { answer.tag() }.clone();
         let mut response = Response::new(match is_known {
             true => Body::empty(),
-            false => self.query.unread_limit().count(body(answer)).map_err(|error| to_problem(&error))?.into(),
+            false => self.query.count_response(body(answer)).map_err(|error| to_problem(&error))?.into(),
         });
         let headers = response.headers_mut();
         // Three here, and `Date`, which the server adds.

@@ -1,16 +1,15 @@
 //! `GET /v1/series`: an app, or several merged, step by step.
 
 use super::csv::Shape;
+use super::limited::Limited;
 use super::range::WithRange;
 use super::respond::{Exchange, to_problem};
 use super::{app, consistency};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
-use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::format::AppFilter;
-use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::request;
 use hourmark_query::request::measures::{Measures, MeasuresText};
@@ -74,7 +73,7 @@ pub struct SeriesParameters {
         (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
         let WithRange::<SeriesParameters> { range, others: given } = read_parameters(&uri)?;
@@ -103,7 +102,7 @@ pub async fn series(State(query): State<Query>, caller: Caller, uri: Uri, header
             SerializedResponse::of(&SeriesResponse { times, points: points.collect(), cut, as_of: None })
         };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(query.tasks().in_turn(write).await, Shape::Series, as_of.as_ref()).await
+        exchange.respond(query.compute(write).await, Shape::Series, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }

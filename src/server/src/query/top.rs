@@ -2,11 +2,11 @@
 
 use super::consistency;
 use super::csv::Shape;
+use super::limited::Limited;
 use super::range::WithRange;
 use super::respond::{Exchange, to_problem};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
-use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hourmark_model::domain::{Statistic, Window};
@@ -20,9 +20,10 @@ use hourmark_query::request::time_range::{TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::overview::{TopApp, TopResponse};
-use hourmark_query::scan::accumulator::{Ranking, Reduction};
+use hourmark_query::scan::accumulator::{Accumulator, Ranking, Reduction};
 use hourmark_query::scan::{Scan, filters};
 use serde::Deserialize;
+use std::sync::Arc;
 use std::time::Duration;
 use utoipa::IntoParams;
 
@@ -107,14 +108,14 @@ struct Top {
         (status = 503, description = "`unavailable`: there is no majority, the query timed out, or some nodes need an upgrade", body = Problem, content_type = "application/problem+json")
     )
 )]
-pub async fn top(State(query): State<Query>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+pub async fn top(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let top = Top::parse(&query, &caller, read_parameters(&uri)?)?;
+        let top = Arc::new(Top::parse(&query, &caller, read_parameters(&uri)?)?);
         let (answer, as_of) =
             query.in_windows(|window| top.execute(&query, window)).await.map_err(|error| to_problem(&error))?;
         let as_of = matches!(top.consistency, Consistency::Local(_)).then_some(as_of);
-        exchange.respond(SerializedResponse::of(&answer), Shape::Top, as_of.as_ref()).await
+        exchange.respond(answer, Shape::Top, as_of.as_ref()).await
     };
     exchange.finish(response.await)
 }
@@ -153,20 +154,31 @@ impl Top {
         })
     }
 
-    async fn execute(&self, query: &Query, window: Window) -> Result<(TopResponse, Vec<AsOf>), Error> {
+    async fn execute(
+        self: &Arc<Self>,
+        query: &Query,
+        window: Window,
+    ) -> Result<(SerializedResponse, Vec<AsOf>), Error> {
         let periods = Periods(self.before.iter().chain([&self.range]).map(|range| range.period(window)).collect());
         let scan = Scan { apps: self.apps.clone(), periods, keep: Reduction::TopK(self.ranking.clone()) };
         let (found, as_of) = query.run_scan(scan, &self.consistency).await?;
+        let curves = self.curves(query, &found.apps).await?;
+        let top = self.clone();
+        let serialize = move || SerializedResponse::of(&top.response(&found, curves, window));
+        Ok((query.compute(serialize).await, as_of))
+    }
+
+    fn response(&self, found: &Accumulator, curves: Vec<Vec<Option<f64>>>, window: Window) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
         let change =
             |before: Option<_>, current: Option<_>| Some(measures.compare(before.filter(|_| now > 0)?, current?));
-        let mut curves = self.curves(query, &found.apps).await?.into_iter();
+        let mut curves = curves.into_iter();
         let apps = found.apps.iter().filter_map(|app| {
             let (curve, measured) = (curves.next(), measures.of(app.of(now)?));
             Some(TopApp { app_id: app.app.to_string(), measured, change: change(app.of(0), app.of(now)), curve })
         });
         let day = self.range.last_day().span();
-        let answer = TopResponse {
+        TopResponse {
             times: Times::from(&self.range.period(window)),
             app_count: found.app_count,
             apps: apps.collect(),
@@ -176,8 +188,7 @@ impl Top {
             curves: self.curve.map(|_| Times { from: day.start.to_string(), to: day.end.to_string() }),
             cut: self.range.cut_with(self.before.as_ref(), window),
             as_of: None,
-        };
-        Ok((answer, as_of))
+        }
     }
 
     /// A curve for each app, or none at all.

@@ -15,9 +15,11 @@
 //!   twice.
 //! - Each edge's newest [`EDGE_SPAN`] numbers are remembered, at least as many as it may have unanswered. When the table of edges
 //!   is full, those that were silent for [`EDGE_IDLE_HOURS`] hours are forgotten.
+//! - Requests that are identified by their body have rules of their own, see `bodies.rs`.
 //!
 //! The limits are constants, because replicas with different limits would give different verdicts.
 
+mod bodies;
 pub mod sequence_windows;
 
 use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, MS_PER_HOUR, TimeLimits};
@@ -218,6 +220,7 @@ impl Identities {
         }
         // The entry is new: each part is decided by its producer's window.
         let verdicts = envelope.identities.iter().map(|identity| match identity {
+            Some(identity) if identity.producer.is_of_bodies() => self.judge_by_body(offset, identity),
             Some(identity) => self.judge(offset, identity),
             None => DedupResult::Accepted,
         });
@@ -245,6 +248,9 @@ impl Identities {
     }
 
     fn first(&self, identity: &Identity) -> Option<&ProducerSlot> {
+        if identity.producer.is_of_bodies() {
+            return bodies::find(&self.producers, identity.sequence.0, self.hour());
+        }
         self.producers.window(identity.producer.as_str().as_bytes())?.get(identity.sequence.0)
     }
 
@@ -283,6 +289,17 @@ impl Identities {
             Some(_) => DedupResult::Reused,
             None => self.accept_known(offset, identity),
         }
+    }
+
+    /// Like `judge`, for a request whose sequence is the hash of its body.
+    fn judge_by_body(&mut self, offset: u64, identity: &Identity) -> DedupResult {
+        if let Some(first) = self.first(identity) {
+            return first.repeat();
+        }
+        let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
+        let hour = self.hour();
+        bodies::remember(&mut self.producers, identity.sequence.0, first, hour, offset);
+        DedupResult::Accepted
     }
 
     /// Accepts a new sequence of a known producer. If the producer's window is full, its lowest sequence is forgotten. A new

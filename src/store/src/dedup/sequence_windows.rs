@@ -138,6 +138,11 @@ impl<T: Slot> SequenceWindow<T> {
         self.count
     }
 
+    /// The hour in which its owner was last seen.
+    pub fn seen_hour(&self) -> u32 {
+        self.seen_hour
+    }
+
     /// Its chunks by number, lowest first.
     pub fn chunks(&self) -> impl Iterator<Item = (u64, &Arc<Chunk<T>>)> {
         self.chunks.iter().map(|(number, chunk)| (*number, chunk))

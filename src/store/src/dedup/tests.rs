@@ -248,3 +248,46 @@ proptest::proptest! {
         let _ = SequenceWindow::<ProducerSlot>::decode_head(&sealed);
     }
 }
+
+impl Log {
+    fn send_body(&mut self, hash: u64) -> DedupResult {
+        self.send(ProducerId::of_bodies().as_str(), hash, 0)
+    }
+}
+
+#[test]
+fn a_body_is_recognised_for_two_hours_whatever_the_order_of_hashes() {
+    let mut log = Log::new();
+    log.now_ms += HOUR_MS - 1;
+    assert_eq!([9, 8, 7, 6, 5, 4, 3].map(|hash| log.send_body(hash)), [Accepted; 7]);
+    for hour in 1..=2 {
+        log.now_ms += HOUR_MS;
+        assert_eq!((log.send_body(100 + hour), log.send_body(9), log.send_body(3)), (Accepted, repeat(1), repeat(7)));
+    }
+    log.now_ms += 1;
+    assert_eq!((log.send_body(200), log.send_body(9)), (Accepted, Accepted));
+    assert_eq!(log.identities.producers.remembered(), 4, "the oldest generation is gone");
+}
+
+#[test]
+fn a_body_is_recognised_after_an_outage_but_not_after_a_day() {
+    let mut log = Log::new();
+    assert_eq!(log.send_body(1), Accepted);
+    log.now_ms += 23 * HOUR_MS;
+    assert_eq!((log.send_body(2), log.send_body(1)), (Accepted, repeat(1)));
+    log.now_ms += HOUR_MS;
+    assert_eq!(log.send_body(1), Accepted);
+}
+
+#[test]
+fn a_flood_of_bodies_is_accepted_in_bounded_memory() {
+    let mut log = Log::new();
+    let generation = bodies::GENERATION_REQUESTS_MAX;
+    let identity = |hash| Some(identity(ProducerId::of_bodies().as_str(), hash, 0));
+    for number in 0..4 * generation / 512 {
+        let decision = log.entry(7, number, (number * 512..(number + 1) * 512).map(identity).collect());
+        assert_eq!(decision.acceptance(), Acceptance::All);
+    }
+    assert_eq!(log.identities.producers.remembered(), 3 * generation);
+    assert_eq!(log.send_body(generation), repeat(generation / 512 + 1));
+}

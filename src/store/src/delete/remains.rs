@@ -1,6 +1,6 @@
 //! Remembers, across restarts, that the node's files may still hold bytes of rows that were removed. All calls block.
 //!
-//! One row is written with each removal. Scrubbing exchanges it for another one when it begins, and removes that when it is done. So a
+//! One row is written with each removal, except for expired hours. Scrubbing exchanges it for another one when it begins, and removes that when it is done. So a
 //! removal during a scrub leads to the next one. Both keys lie after those of all partitions.
 
 use crate::rows::{RowBatch, RowStore, flush_since};

@@ -10,15 +10,22 @@ use crate::error::Error;
 use crate::rows::{keys, prefix_end};
 use crate::state::PartitionState;
 use cluster_base::Offset;
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{Hour, Selection};
 use std::sync::Arc;
 
 /// Blocks that one step looks at.
 const STEP_BLOCKS: usize = 512;
 
 impl PartitionState {
-    /// Sweeps all that may be swept now.
-    pub(crate) async fn sweep(&self) -> Result<(), Error> {
+    /// Whether the retention of this revision of the settings has been applied, and no erased or expired rows are left.
+    pub fn is_swept(&self, revision: u64) -> bool {
+        let inner = self.shared.lock();
+        inner.summary.erasures.expiry.revision >= revision && inner.tombstones.0.is_empty()
+    }
+
+    /// Sweeps all that may be swept now. Returns what explicit erasures have selected among that.
+    pub(crate) async fn sweep(&self) -> Result<Vec<Selection>, Error> {
+        let mut erased = Vec::new();
         while let Some((generation, tombstone)) = self.next_to_sweep() {
             let mut left = Some(Walk::default());
             while let Some(walk) = left {
@@ -35,8 +42,9 @@ impl PartitionState {
                 offset = tombstone.offset,
                 "deleted erased rollups from the store"
             );
+            erased.extend(tombstone.is_explicit().then(|| tombstone.selection.clone()));
         }
-        Ok(())
+        Ok(erased)
     }
 
     /// The oldest tombstone, unless what it hides is still needed: by a snapshot, or after a crash to count it again.
@@ -59,7 +67,10 @@ fn sweep_some(packing: &mut Packing<'_>, tombstone: &Tombstone, mut walk: Walk) 
         });
         let Some((app, hours)) = next? else {
             packing.batch.remove(blocks.key(&keys::tombstone(tombstone.offset)));
-            remains::note(packing.batch);
+            // A scrub copies the whole store, which would be far too much work for the hour that expires every hour.
+            if tombstone.is_explicit() {
+                remains::note(packing.batch);
+            }
             return Ok(None);
         };
         match blocks.at(&app, hours.start)?.filter(|block| block.first() < hours.end) {

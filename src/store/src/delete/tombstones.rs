@@ -29,6 +29,11 @@ impl Tombstone {
         stored.revision < self.revision_floor && self.selection.contains(app.as_str(), hour)
     }
 
+    /// Whether somebody requested the erasure, as opposed to hours that have expired.
+    pub fn is_explicit(&self) -> bool {
+        !matches!(self.selection, Selection::Expired(_))
+    }
+
     /// The value of its row.
     pub fn encode(&self) -> Vec<u8> {
         codec::seal_value(VERSION, self).into()

@@ -3,6 +3,7 @@
 use super::disk::Crash;
 use super::world::{Event, Log, PARTITION, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
+use crate::delete::remains;
 use crate::rows::keys;
 use bytes::Bytes;
 use cluster_base::{Offset, Payload, StateMachine};
@@ -188,6 +189,21 @@ async fn beside_erased_hours_an_import_is_told_of_those_that_are_kept() {
         for told in (0..=255).map(hour).filter(|told| near.span.contains(told)) {
             assert_eq!(near.hours.contains(&told), (hour(200)..hour(250)).contains(&told), "{told:?} near {asked:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn an_erasure_leads_to_a_scrub_and_expiry_does_not() {
+    let mut world = World::new();
+    world.push_events((0..9).map(|hour| (0, hour, 5)).collect());
+    world.checkpoint(&BTreeSet::new());
+    let expiry = Expiry { revision: 1, retention: Retention([(String::new(), Some(1))].into()), now: hour(4) };
+    for (selection, is_scrubbed) in [(Selection::Expired(expiry), false), (named("app 0", 5, 6), true)] {
+        world.command(&Command::Erase(selection), Vec::new());
+        assert!(!world.replicas[1].state.is_swept(1));
+        world.settle().await;
+        assert!(world.replicas[1].state.is_swept(1));
+        assert_eq!(remains::begin_scrub(&*world.replicas[1].state.shared.rows).unwrap(), is_scrubbed);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::child::Plan;
 use super::directory::Directory;
+use crate::escape::escaped_lines;
 use crate::failure::Exit;
 use crate::process::{program, quoted};
 use cluster::environment::{SystemClock, WallClock};
@@ -10,7 +11,7 @@ use std::process::ExitStatus;
 /// The text that is printed once the cluster is complete.
 pub fn text(plans: &[Plan], directory: &Directory) -> String {
     let now = jiff::Timestamp::from_millisecond(WallClock::new(SystemClock).now_ms().cast_signed()).unwrap_or_default();
-    compose(plans, &directory.sentence(), &program(), &now.to_string())
+    compose(plans, &escaped_lines(&directory.sentence()), &program(), &now.to_string())
 }
 
 fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {

@@ -76,6 +76,9 @@ async fn health() -> Json<StateResponse> {
 }
 
 /// Checks whether this node can serve reads and writes.
+///
+/// This route needs neither an API key nor TLS, but it gives the reason only to requests that meet the node's usual
+/// requirements.
 #[utoipa::path(get, path = "/readyz", tag = "operation", responses(
     (status = 200, description = "The node is ready", body = StateResponse),
     (status = 503, description = "`not_ready`, with the reason", body = Problem, content_type = "application/problem+json")

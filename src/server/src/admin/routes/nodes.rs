@@ -8,7 +8,8 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
-use cluster::NodeId;
+use cluster::label::NodeLabel;
+use cluster::{NodeId, Status};
 use hourmark_api::{NodeChange, NodeState};
 use serde::Deserialize;
 
@@ -61,8 +62,8 @@ pub(super) async fn undrain(
 /// Removes a node permanently.
 ///
 /// The node stops, and its data directory can never join the cluster again. If the node still has replicas, the request
-/// is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining ones, so never force the
-/// removal of more than a minority of a partition's nodes.
+/// is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining ones. A removal
+/// that would leave a partition without a live majority is always rejected.
 #[utoipa::path(delete, path = "/v1/nodes/{id}", tag = "operation",
     params(
         ("id" = u64, Path, description = "The node's ID"),
@@ -72,7 +73,7 @@ pub(super) async fn undrain(
         (status = 200, description = "The node was removed, by this request or an earlier one", body = NodeChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "`holds_partitions`: drain the node first; `last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "`holds_partitions`: drain the node first; `no_majority`: start the nodes that are down first; `last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -90,32 +91,38 @@ pub(super) async fn remove(
     };
     let held = status.partitions.iter().filter(holds).count();
     let is_member = status.nodes.iter().any(|node| node.id == id);
+    let name = label(&status, id);
     if is_member && held > 0 && !force {
         let detail = format!(
-            "node {id} may still have replicas of {held} of {} partitions: drain it first (hourmark drain {id}), or \
+            "{name} may still have replicas of {held} of {} partitions: drain it first (hourmark drain {id}), or \
              add --force (force=true) if the node is lost",
             status.partitions.len()
         );
         return Err(Problem::new(StatusCode::CONFLICT, "holds_partitions", detail));
     }
-    audit.begin(&format!("remove node {id}{}", if force { " by force" } else { "" }), false).await?;
+    audit.begin(&format!("remove {}{}", audited(&status, id), if force { " by force" } else { "" }), false).await?;
+    let missing = if is_member { admin.source.missing_for_removal(id).await } else { Vec::new() };
+    if !missing.is_empty() {
+        return Err(no_majority(&status, id, &missing));
+    }
     match admin.source.remove_node(id).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing: NodeState::Left })),
-        Ok(false) if is_member => Err(last_node(id)),
+        Ok(false) if is_member => Err(last_node(&status, id)),
         Ok(false) => Err(unknown_node(id)),
         Err(reason) => Err(Problem::unavailable(reason, RETRY_AFTER)),
     }
 }
 
 async fn set_draining(admin: &Admin, audit: &Audit, id: NodeId, drains: bool) -> Result<Json<NodeChange>, Problem> {
-    if admin.source.status().nodes.iter().all(|node| node.id != id) {
+    let status = admin.source.status();
+    if status.nodes.iter().all(|node| node.id != id) {
         return Err(unknown_node(id));
     }
     let standing = if drains { NodeState::Draining } else { NodeState::Active };
-    audit.begin(&format!("{} node {id}", if drains { "drain" } else { "stop draining" }), false).await?;
+    audit.begin(&format!("{} {}", if drains { "drain" } else { "stop draining" }, audited(&status, id)), false).await?;
     match admin.source.drain_node(id, drains).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing })),
-        Ok(false) => Err(last_node(id)),
+        Ok(false) => Err(last_node(&status, id)),
         Err(reason) => Err(Problem::unavailable(reason, RETRY_AFTER)),
     }
 }
@@ -129,7 +136,28 @@ fn unknown_node(id: impl std::fmt::Display) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "unknown_node", format!("the cluster has no node {id}"))
 }
 
-fn last_node(id: NodeId) -> Problem {
-    let detail = format!("node {id} is the last node that can hold replicas: add another node first");
+fn label(status: &Status, id: NodeId) -> NodeLabel {
+    NodeLabel { id, name: status.nodes.iter().find(|node| node.id == id).map(|node| node.name.clone()) }
+}
+
+/// Names a node as the audit record of its joining does.
+fn audited(status: &Status, id: NodeId) -> String {
+    let name = label(status, id).name.map(|name| format!(" ({name})"));
+    format!("node {id}{}", name.unwrap_or_default())
+}
+
+fn no_majority(status: &Status, id: NodeId, missing: &[NodeId]) -> Problem {
+    let missing: Vec<String> = missing.iter().map(|id| label(status, *id).to_string()).collect();
+    let detail = format!(
+        "removing {} would leave no live majority, because these nodes are not responding: {}. Nothing was changed. \
+         Check that you named the right node, and start or replace the nodes that are down first",
+        label(status, id),
+        missing.join(", ")
+    );
+    Problem::new(StatusCode::CONFLICT, "no_majority", detail)
+}
+
+fn last_node(status: &Status, id: NodeId) -> Problem {
+    let detail = format!("{} is the last node that can hold replicas: add another node first", label(status, id));
     Problem::new(StatusCode::CONFLICT, "last_node", detail)
 }

@@ -8,9 +8,10 @@ use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
-use cluster::environment::{Clock, Network, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
+use cluster::environment::{Clock, Network, Stream, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
+use hourmark_metrics::Resource;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{Mutex, mpsc};
 
@@ -85,6 +86,7 @@ struct Site {
     connect: mpsc::Sender<DuplexStream>,
     server: Server,
     environment: Environment,
+    metrics: HttpMetrics,
 }
 
 impl Site {
@@ -99,6 +101,7 @@ impl Site {
         };
         let router = Router::new()
             .route("/hello", get(|| async { "hello" }))
+            .route("/healthz", get(|| async { "healthy" }))
             .route("/echo", post(|body: bytes::Bytes| async { body }))
             .route("/refuse", post(|| async { StatusCode::PAYLOAD_TOO_LARGE }))
             .route("/broken", get(|| async { Body::from_stream(futures::stream::iter([Ok("part"), Err("planted")])) }))
@@ -106,7 +109,7 @@ impl Site {
                 "/endless",
                 get(|| async { Body::from_stream(futures::stream::repeat(Ok::<_, Infallible>("part"))) }),
             )
-            .route("/slow", get(|| tokio::time::sleep(SLOW)))
+            .route("/slow", get(|| tokio::time::sleep(SLOW)).delete(|| tokio::time::sleep(SLOW)))
             .route(
                 "/panic",
                 get(|| async {
@@ -116,10 +119,12 @@ impl Site {
                 }),
             );
         let server = BoundServer::listen(&environment, "anywhere:0").await.unwrap();
+        let metrics = HttpMetrics::default();
+        let server = server.reporting_to(metrics.clone());
         assert_eq!(server.address(), "pipe:1");
         let guard = Guard { tls: None, origins: Origins::default(), gate: Arc::new(Open) };
         let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits, guard);
-        Site { connect, server, environment }
+        Site { connect, server, environment, metrics }
     }
 
     async fn connect(&self) -> DuplexStream {
@@ -321,6 +326,79 @@ async fn connections_over_the_bound_are_told_to_come_back() {
     let mut third = site.connect().await;
     third.write_all(HELLO).await.unwrap();
     assert!(read_until(&mut third, "hello").await.starts_with("HTTP/1.1 200"));
+}
+
+impl Site {
+    /// Opens a connection, sends `request`, and lets the server do all that it can.
+    async fn begin(&self, request: &str) -> DuplexStream {
+        let mut stream = self.connect().await;
+        stream.write_all(request.as_bytes()).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        stream
+    }
+}
+
+fn request(line: &str) -> String {
+    format!("{line} HTTP/1.1\r\nhost: x\r\n\r\n")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_connection_takes_the_place_of_the_longest_idle_one() {
+    let http2 = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    let unfinished_body = String::from_utf8(refused(9, "")).unwrap();
+    for idle in ["", "GET /hello HTTP/1.1\r\nhost", &request("GET /hello"), &unfinished_body, http2] {
+        let site = Site::start(Limits { connections_max: 4, ..Limits::default() }).await;
+        let mut slow = site.begin(&request("GET /slow")).await;
+        let mut streaming = site.begin(&request("GET /endless")).await;
+        let mut oldest = site.begin(idle).await;
+        let mut newer = site.begin("").await;
+        tokio::time::sleep(SLOW / 2).await;
+
+        let start = tokio::time::Instant::now();
+        let mut new = site.begin(&request("GET /hello")).await;
+        assert!(read_until(&mut new, "hello").await.starts_with("HTTP/1.1 200"), "{idle}");
+        oldest.read_to_end(&mut Vec::new()).await.unwrap();
+        assert_eq!(start.elapsed().as_secs(), 0, "{idle}");
+        assert_eq!((site.metrics.overload.count(Resource::Connections), site.metrics.connections.get()), (1, 4));
+
+        newer.write_all(HELLO).await.unwrap();
+        assert!(read_until(&mut newer, "hello").await.starts_with("HTTP/1.1 200"));
+        streaming.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
+        assert!(read_until(&mut slow, "\r\n").await.starts_with("HTTP/1.1 200"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_health_check_is_served_when_all_connections_are_busy() {
+    let site = Site::start(Limits { connections_max: 1, ..Limits::default() }).await;
+    let _slow = site.begin(&request("GET /slow")).await;
+    tokio::time::sleep(SLOW / 2).await;
+    for (line, status) in [("GET /hello", "HTTP/1.1 503"), ("GET /healthz", "HTTP/1.1 200")] {
+        assert!(read_until(&mut site.begin(&request(line)).await, "never").await.starts_with(status), "{line}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_query_ends_when_its_client_hangs_up_but_an_operators_request_does_not() {
+    let site = Site::start(Limits::default()).await;
+    for (line, status, seconds) in
+        [("GET /hello", 200, 0), ("GET /slow", 408, 2), ("DELETE /slow", 200, SLOW.as_secs())]
+    {
+        let start = tokio::time::Instant::now();
+        let mut stream = site.begin(&request(line)).await;
+        stream.shutdown().await.unwrap();
+        assert!(read_until(&mut stream, "\r\n").await.starts_with(&format!("HTTP/1.1 {status}")), "{line}");
+        assert_eq!(start.elapsed().as_secs(), seconds, "{line}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watching_for_a_hang_up_loses_no_byte_of_the_next_request() {
+    let site = Site::start(Limits::default()).await;
+    let mut stream = site.begin(&request("GET /slow")).await;
+    tokio::time::sleep(SLOW / 2).await;
+    stream.write_all(HELLO).await.unwrap();
+    assert_eq!(read_until(&mut stream, "hello").await.matches("HTTP/1.1 200").count(), 2);
 }
 
 /// `query` relies on this to limit the memory of answers that slow clients have not read.

@@ -2,16 +2,17 @@
 //!
 //! They go by each app's first and last hour, and read no rollup. So they may have an app that has only a gap in the range.
 
-use super::{ApiRequest, too_long};
-use hourmark_model::domain::AppId;
+use super::ApiRequest;
 use hourmark_model::format::{AppFilter, AppHours, AppSelection};
 use hourmark_query::error::Error;
-use hourmark_query::promql::{APP, LISTED_MAX, Labels, PromqlError, SELECTORS_MAX, Selector};
+use hourmark_query::promql::{APP, LISTED_MAX, Labels, PromqlError, SELECTORS_MAX, Selector, check_regexes};
 use hourmark_query::request::APPS_MAX;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::time::Instant;
+
+/// Memory for one entry of a list and its text in the response, with a name of the usual length.
+const ENTRY_BYTES: usize = 400;
 
 /// `/api/v1/series`.
 pub async fn series(asked: ApiRequest) -> Result<String, Error> {
@@ -45,83 +46,134 @@ struct List<T> {
     warnings: Option<[&'static str; 1]>,
 }
 
+/// A selector with what it selects.
+struct Listed {
+    selector: Selector,
+    /// The labels of the series that it has of each app.
+    kinds: Vec<Labels>,
+    filters: Vec<AppFilter>,
+}
+
+/// A list that is being collected.
+struct Collection<T, F> {
+    entries: BTreeSet<T>,
+    entries_max: usize,
+    /// Makes the entries of an app from the labels of its series.
+    entries_of: F,
+    /// If not, one app of each selector is enough.
+    differs_by_app: bool,
+    /// In ms since the epoch.
+    start: i64,
+    end: i64,
+}
+
+impl<T: Ord, F: Fn(&[Labels], &str) -> Vec<T>> Collection<T, F> {
+    /// Adds the apps of a page that match and reach into the time range. Returns whether the selector needs no more pages.
+    fn add(
+        &mut self,
+        listed: &Listed,
+        filter: &AppFilter,
+        page: &[AppHours],
+        check_alive: impl Fn() -> Result<(), Error>,
+    ) -> Result<bool, Error> {
+        // A clone has caches of its own for its regular expressions, which are freed with it.
+        let apps = listed.selector.apps.clone();
+        for AppHours { app, first, last } in page {
+            check_alive()?;
+            let is_in_range = first.start().0 as i64 <= self.end && self.start < last.end().0 as i64;
+            if is_in_range && filter.spans(app.as_str()) && apps.has(app.as_str()) {
+                self.entries.extend((self.entries_of)(&listed.kinds, app.as_str()));
+                if !self.differs_by_app || self.entries.len() > self.entries_max {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}
+
 impl ApiRequest {
-    /// Lists the `items` of each selector's series and apps. Unless they `differ` by app, one app of a selector is enough.
+    /// Lists the entries of each selector's series and apps.
     async fn list<T: Ord + Serialize + Send + 'static>(
         &self,
-        differ: bool,
-        items: impl Fn(&[Labels], &str) -> Vec<T>,
+        differs_by_app: bool,
+        entries_of: impl Fn(&[Labels], &str) -> Vec<T> + Send + 'static,
     ) -> Result<String, Error> {
-        let (limit, mut all) = (self.form.limit()?.filter(|limit| *limit <= LISTED_MAX), BTreeSet::new());
-        let room = limit.unwrap_or(LISTED_MAX);
-        'selectors: for selector in self.selectors().await? {
-            let (kinds, selector) = (selector.listed()?, Arc::new(selector));
-            let filters = if kinds.is_empty() { Vec::new() } else { selector.apps.narrow(self.scope.as_ref()).filters };
-            for filter in filters {
+        let limit = self.form.limit()?.filter(|limit| *limit <= LISTED_MAX);
+        let entries_max = limit.unwrap_or(LISTED_MAX);
+        let start = self.form.time("start")?.unwrap_or(i64::MIN);
+        let end = self.form.time("end")?.unwrap_or(i64::MAX);
+        let mut collection =
+            Collection { entries: BTreeSet::new(), entries_max, entries_of, differs_by_app, start, end };
+        let (selectors, regex_bytes) = self.selectors().await?;
+        'selectors: for listed in selectors.into_iter().map(Arc::new) {
+            for filter in &listed.filters {
                 let mut next = Some(None);
                 while let Some(after) = next {
-                    let apps;
-                    (apps, next) = self.page(&selector, &filter, after).await?;
-                    for app in apps {
-                        all.extend(items(&kinds, app.as_str()));
-                        if !differ || all.len() > room {
-                            continue 'selectors;
-                        }
+                    let page;
+                    (page, next) = self.page(filter, after).await?;
+                    let (listed, filter, check_alive) = (listed.clone(), filter.clone(), self.check_alive());
+                    let add =
+                        move || collection.add(&listed, &filter, &page, check_alive).map(|done| (collection, done));
+                    let is_done;
+                    (collection, is_done) = self.query.compute(add).await?;
+                    self.query.reserve(regex_bytes + collection.entries.len() * ENTRY_BYTES)?;
+                    if is_done {
+                        continue 'selectors;
                     }
                 }
             }
         }
-        if all.len() > room && limit.is_none() {
+        let entries = collection.entries;
+        if entries.len() > entries_max && limit.is_none() {
             let why = format!(
                 "the result has more than {LISTED_MAX} entries: set a limit, or select fewer apps with match[]"
             );
             return Err(PromqlError::Execution(why).into());
         }
-        let warnings = (all.len() > room).then_some(["results truncated due to limit"]);
-        let list = move || List { status: "success", data: all.into_iter().take(room).collect(), warnings };
-        Ok(self.query.tasks().in_turn(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
+        let warnings = (entries.len() > entries_max).then_some(["results truncated due to limit"]);
+        let list = move || List { status: "success", data: entries.into_iter().take(entries_max).collect(), warnings };
+        Ok(self.query.compute(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }
 
-    async fn selectors(&self) -> Result<Vec<Selector>, PromqlError> {
+    /// Parses the parameters `match[]`. Also returns the memory that their regular expressions need.
+    async fn selectors(&self) -> Result<(Vec<Listed>, usize), Error> {
         let texts: Vec<_> = self.form.all("match[]").map(str::to_owned).collect();
         let expressions: usize = texts.iter().map(|text| text.matches('~').count()).sum();
-        match texts.len() {
-            0 => Ok(vec![Selector::all()]),
-            count if count.max(expressions) > SELECTORS_MAX => Err(PromqlError::BadData(format!(
-                "match[] can have at most {SELECTORS_MAX} selectors and regular expressions"
-            ))),
-            _ => self.query.tasks().in_turn(move || texts.iter().map(|text| Selector::parse(text)).collect()).await,
+        if texts.len().max(expressions) > SELECTORS_MAX {
+            let why = format!("match[] can have at most {SELECTORS_MAX} selectors and regular expressions");
+            return Err(PromqlError::BadData(why).into());
         }
+        let query = self.query.clone();
+        let scope = self.scope.clone();
+        let parse = move || {
+            let regex_bytes = check_regexes(texts.iter().map(String::as_str))?;
+            query.reserve(regex_bytes)?;
+            let selectors = texts.iter().map(|text| Selector::parse(text));
+            let mut listed = Vec::new();
+            for selector in selectors.chain(texts.is_empty().then(|| Ok(Selector::all()))) {
+                let selector = selector?;
+                let kinds = selector.listed()?;
+                let filters = if kinds.is_empty() { Vec::new() } else { selector.apps.narrow(scope.as_ref()).filters };
+                listed.push(Listed { selector, kinds, filters });
+            }
+            Ok((listed, regex_bytes))
+        };
+        self.query.compute(parse).await
     }
 
-    /// The apps of a page that match and reach into the range, and `after` for the next page if there is one.
+    /// A page of apps, and `after` for the next page if there is one.
     async fn page(
         &self,
-        selector: &Arc<Selector>,
         filter: &AppFilter,
         after: Option<String>,
-    ) -> Result<(Vec<AppId>, Option<Option<String>>), Error> {
-        let (start, end) = (self.form.time("start")?.unwrap_or(i64::MIN), self.form.time("end")?.unwrap_or(i64::MAX));
+    ) -> Result<(Vec<AppHours>, Option<Option<String>>), Error> {
         // An app comes first among those that begin with its name.
         let apps_max = if filter.is_prefix { APPS_MAX } else { 1 };
         let selection = AppSelection { prefix: filter.text.clone(), after, apps_max };
         let (page, _) = self.query.apps(&selection, &self.consistency).await?;
         let next =
             page.apps.last().filter(|_| page.has_more && filter.is_prefix).map(|last| Some(last.app.to_string()));
-        let (selector, filter, deadline) = (selector.clone(), filter.clone(), self.deadline);
-        let matching = move || {
-            let mut apps = Vec::new();
-            for AppHours { app, first, last } in page.apps {
-                if Instant::now() > deadline {
-                    return Err(too_long());
-                }
-                let is_in_range = first.start().0 as i64 <= end && start < last.end().0 as i64;
-                if is_in_range && filter.spans(app.as_str()) && selector.apps.has(app.as_str()) {
-                    apps.push(app);
-                }
-            }
-            Ok(apps)
-        };
-        Ok((self.query.tasks().in_turn(matching).await?, next))
+        Ok((page.apps, next))
     }
 }

@@ -126,7 +126,7 @@ async fn each_step_of_a_range_is_answered_by_itself() {
     let cases = [
         (r#"hourmark_responses{app_id="a"}"#, "a=1,1,2,2,3,3"),
         ("sum(hourmark_responses)", "=1,1,3,3,4,4"),
-        ("histogram_count(sum(sum_over_time(rt_seconds[2h])))", "=1,1,4,4,7,7"),
+        ("histogram_count(sum(sum_over_time(rt_seconds[2h])))", "=1,1,4,4,7"),
         ("bottomk(1, hourmark_responses)", "a=1,1 b=1,1 c.d=1,1"),
         ("hourmark_responses and topk(1, rt_max_seconds @ end())", "b=1,1"),
         ("hourmark_responses / on () group_left sum(hourmark_responses) < 0.3", "b=0.25,0.25"),
@@ -135,6 +135,30 @@ async fn each_step_of_a_range_is_answered_by_itself() {
         ("time() / 3600", "=8,8.5,9,9.5,10,10.5"),
     ];
     check(&fake(), "query_range?start=28800&end=37800&step=1800", &cases).await;
+}
+
+#[tokio::test]
+async fn a_range_ends_at_its_evaluation_time() {
+    let total = "sum(sum_over_time(hourmark_responses[3600s]))";
+    for (time, events) in [("35999.999", "=3"), ("36000", "=3"), ("36000.001", "=4")] {
+        check(&fake(), &format!("query?time={time}"), &[(total, events)]).await;
+    }
+    let cases = [
+        (r#"hourmark_responses{app_id="a"}[2h]"#, "a=1,2"),
+        (r#"max_over_time(hourmark_responses{app_id="a"}[1h])"#, "a=2"),
+        (r#"hourmark_responses{app_id="a"}"#, "a=3"),
+    ];
+    check(&fake(), "query?time=36000", &cases).await;
+}
+
+#[tokio::test]
+async fn the_points_of_a_chart_count_each_event_once_in_the_step_that_follows() {
+    for (step, expected) in [(3600, "=1,3,4"), (5400, "=1,7"), (7200, "=4,4"), (43_200, "=8")] {
+        // Grafana rounds both ends down to a multiple of the step.
+        let path = format!("query_range?start=0&end={}&step={step}", 37_800 / step * step);
+        let query = format!("histogram_count(sum(sum_over_time(rt_seconds[{step}s] offset -{step}s)))");
+        check(&fake(), &path, &[(&query, expected)]).await;
+    }
 }
 
 #[tokio::test]

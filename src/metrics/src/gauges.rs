@@ -1,0 +1,207 @@
+//! The metrics that are read at each scrape from the parts that already track them: the cluster, the log and the disk.
+
+use cluster_base::environment::lock;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Unit;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+/// The state of a node and its partitions at one moment.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Gauges {
+    /// Bytes of the entries that this node's write-ahead log holds for its partitions.
+    pub log_bytes: u64,
+    /// Bytes of all files of the node.
+    pub disk_bytes: u64,
+    /// Number of batches written to the log since the start: each takes one write and one fsync.
+    pub log_fsyncs: u64,
+    /// Total time of these, in seconds.
+    pub log_fsync_seconds: f64,
+    /// Attempts at appends that were repeated since the start.
+    pub append_retries: u64,
+    /// Bytes that the node can still write; `None` if the system does not say.
+    pub disk_free_bytes: Option<u64>,
+    /// The resident memory of the process; `None` if the system does not say.
+    pub memory_bytes: Option<u64>,
+    /// Whether the node serves reads and writes.
+    pub is_ready: bool,
+    /// Replicas that each partition should have, with the current number of members.
+    pub replicas_wanted: u64,
+    /// All nodes that were not removed, by number.
+    pub members: BTreeMap<u64, MemberGauges>,
+    /// By partition.
+    pub partitions: BTreeMap<u16, PartitionGauges>,
+}
+
+/// A member of the cluster, as this node sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MemberGauges {
+    /// Its name.
+    pub name: String,
+    /// Whether this node has heard from it recently.
+    pub is_alive: bool,
+}
+
+/// The state of a partition on this node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartitionGauges {
+    /// Whether this node leads it.
+    pub is_leader: bool,
+    /// Whether it has a leader with a majority.
+    pub has_leader: bool,
+    /// Voting replicas that are alive and up to date.
+    pub replicas_in_sync: u64,
+    /// Raft's term.
+    pub term: u64,
+    /// The newest committed offset that this node knows.
+    pub commit_offset: u64,
+    /// The newest offset whose events are in this node's stored rollups.
+    pub consumed_offset: u64,
+    /// Events applied on this node that are not in stored rollups yet.
+    pub lag_events: u64,
+    /// Age of the oldest of them, in ms.
+    pub lag_ms: u64,
+    /// Quarantined entries of this partition.
+    pub quarantined: u64,
+}
+
+/// Shows the figures of the last call of [`GaugeCollector::show`].
+#[derive(Debug, Clone, Default)]
+pub struct GaugeCollector(Arc<Mutex<Gauges>>);
+
+impl GaugeCollector {
+    /// Replaces the figures.
+    pub fn show(&self, figures: Gauges) {
+        *lock(&self.0) = figures;
+    }
+}
+
+impl Collector for GaugeCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let figures = lock(&self.0).clone();
+        for (name, unit, help, value) in NODE_GAUGES {
+            if let Some(value) = value(&figures) {
+                ConstGauge::new(value).encode(encoder.encode_descriptor(
+                    name,
+                    help,
+                    unit.as_ref(),
+                    MetricType::Gauge,
+                )?)?;
+            }
+        }
+        let mut family = encoder.encode_descriptor(
+            "node_version",
+            "Always 1. The label is the node's version",
+            None,
+            MetricType::Gauge,
+        )?;
+        ConstGauge::new(1_u64).encode(family.encode_family(&[("version", env!("CARGO_PKG_VERSION"))])?)?;
+        let help = "1 if this node has heard from the member recently, otherwise 0";
+        let mut family = encoder.encode_descriptor("cluster_member_alive", help, None, MetricType::Gauge)?;
+        for (id, member) in &figures.members {
+            let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
+            ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
+        }
+        let fsyncs = ConstCounter::new(figures.log_fsyncs);
+        let help = "Fsyncs of the write-ahead log";
+        fsyncs.encode(encoder.encode_descriptor("log_fsyncs", help, None, MetricType::Counter)?)?;
+        let fsync_seconds = ConstCounter::new(figures.log_fsync_seconds);
+        let help = "Time spent writing and fsyncing the write-ahead log";
+        let unit = Some(&Unit::Seconds);
+        fsync_seconds.encode(encoder.encode_descriptor("log_fsync", help, unit, MetricType::Counter)?)?;
+        let append_retries = ConstCounter::new(figures.append_retries);
+        let help = "Appends retried after an error or a timeout";
+        append_retries.encode(encoder.encode_descriptor(
+            "ingest_append_retries",
+            help,
+            None,
+            MetricType::Counter,
+        )?)?;
+        for (name, unit, help, figure) in PARTITION_GAUGES {
+            let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
+            for (partition, figures) in &figures.partitions {
+                encode_labelled(&mut family, *partition, figure(figures))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+type NodeGauge = (&'static str, Option<Unit>, &'static str, fn(&Gauges) -> Option<u64>);
+
+/// The gauges without labels. A gauge without a value is left out.
+const NODE_GAUGES: [NodeGauge; 8] = [
+    (
+        "log",
+        Some(Unit::Bytes),
+        "Bytes of entries in the write-ahead log, for partitions of which this node has a replica",
+        |gauges| Some(gauges.log_bytes),
+    ),
+    ("disk", Some(Unit::Bytes), "Size of all files in the data directory", |gauges| Some(gauges.disk_bytes)),
+    ("disk_free", Some(Unit::Bytes), "Free space on the file system of the data directory", |gauges| {
+        gauges.disk_free_bytes
+    }),
+    ("node_ready", None, "1 if `/readyz` returns 200, otherwise 0", |gauges| Some(gauges.is_ready.into())),
+    ("node_memory", Some(Unit::Bytes), "Resident memory of the process. Only reported on Linux", |gauges| {
+        gauges.memory_bytes
+    }),
+    ("cluster_members", None, "Nodes in the cluster, or 0 while this node is starting", |gauges| {
+        Some(gauges.members.len() as u64)
+    }),
+    ("cluster_members_alive", None, "Nodes that this node has heard from recently, including itself", |gauges| {
+        Some(gauges.members.values().filter(|member| member.is_alive).count() as u64)
+    }),
+    (
+        "cluster_replicas_wanted",
+        None,
+        "Replicas that each partition should have: the replication factor, or the number of members if that is lower",
+        |gauges| Some(gauges.replicas_wanted),
+    ),
+];
+
+type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionGauges) -> f64);
+
+/// The gauges of each partition, with the label `partition`.
+const PARTITION_GAUGES: [PartitionGauge; 9] = [
+    ("partition_has_leader", None, "1 if the partition has a leader with a majority, otherwise 0", |figures| {
+        f64::from(u8::from(figures.has_leader))
+    }),
+    (
+        "partition_replicas_in_sync",
+        None,
+        "Voting replicas that are alive and up to date, or 0 if the partition has no leader",
+        |figures| figures.replicas_in_sync as f64,
+    ),
+    (
+        "partition_is_leader",
+        None,
+        "1 if this node leads the partition, otherwise 0. A leader that has lost its majority can still report 1",
+        |figures| f64::from(u8::from(figures.is_leader)),
+    ),
+    ("partition_term", None, "Raft term, which increases with each election", |figures| figures.term as f64),
+    ("partition_commit_offset", None, "Newest committed offset that this node knows", |figures| {
+        figures.commit_offset as f64
+    }),
+    ("partition_consumed_offset", None, "Newest offset whose events are in this node's stored rollups", |figures| {
+        figures.consumed_offset as f64
+    }),
+    ("partition_lag_events", None, "Events that are in the log but not yet in stored rollups", |figures| {
+        figures.lag_events as f64
+    }),
+    (
+        "partition_lag",
+        Some(Unit::Seconds),
+        "Age of the oldest event that is in the log but not yet in stored rollups",
+        |figures| figures.lag_ms as f64 / 1e3,
+    ),
+    ("partition_quarantined", None, "Quarantined entries in the partition", |figures| figures.quarantined as f64),
+];
+
+fn encode_labelled(family: &mut MetricEncoder<'_>, partition: u16, figure: f64) -> fmt::Result {
+    ConstGauge::new(figure).encode(family.encode_family(&[("partition", partition)])?)
+}

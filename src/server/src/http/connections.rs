@@ -1,0 +1,234 @@
+//! Tracks the open connections, so that an idle one can make room for a new one, and a request can notice that its client is gone.
+
+use super::gate::Peer;
+use axum::body::Body;
+use axum::http::Response;
+use bytes::Bytes;
+use cluster::environment::{Stream, lock};
+use cluster::listener::WatchedStream;
+use hourmark_auth::account::InProgress;
+use hourmark_metrics::{HttpMetrics, Resource};
+use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
+
+/// A connection is not evicted before it has been idle for this long: its request may be on the way.
+const IDLE_MIN: Duration = Duration::from_secs(1);
+
+/// How long a new connection waits for the place of an evicted one.
+const EVICTION_WAIT: Duration = Duration::from_secs(1);
+
+/// The connections of a server.
+pub struct Connections {
+    /// One permit for each connection, and for each request of HTTP/2.
+    places: Arc<Semaphore>,
+    open: Mutex<BTreeMap<u64, Arc<Link>>>,
+    next_id: AtomicU64,
+    metrics: HttpMetrics,
+}
+
+/// One connection.
+pub struct Link {
+    pub peer: Peer,
+    socket: Mutex<Socket>,
+    activity: Mutex<Activity>,
+    evicted: Notify,
+}
+
+struct Socket {
+    stream: WatchedStream<Box<dyn Stream>>,
+    /// A byte that [`Link::closed`] has read, and hyper has not.
+    peeked: Option<u8>,
+}
+
+struct Activity {
+    requests: usize,
+    idle_since: Instant,
+}
+
+/// Keeps a connection in the list of open connections.
+pub struct Registration<'a> {
+    connections: &'a Connections,
+    id: u64,
+}
+
+/// A request in progress, which protects its connection from eviction.
+pub struct Busy(pub Arc<Link>);
+
+/// The bytes of a connection.
+pub struct LinkStream(pub Arc<Link>);
+
+impl Connections {
+    pub fn new(places: Arc<Semaphore>, metrics: HttpMetrics) -> Connections {
+        metrics.connections_max.set(places.available_permits() as u64);
+        Connections { places, open: Mutex::default(), next_id: AtomicU64::new(0), metrics }
+    }
+
+    /// Adds a connection that has a place.
+    pub fn register(&self, link: &Arc<Link>) -> Registration<'_> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        lock(&self.open).insert(id, link.clone());
+        self.metrics.connections.inc();
+        Registration { connections: self, id }
+    }
+
+    /// Returns a place. If all are taken, closes the connection that has been idle for the longest time. `None` if none is idle.
+    pub async fn acquire_place(&self) -> Option<OwnedSemaphorePermit> {
+        if let Ok(place) = self.places.clone().try_acquire_owned() {
+            return Some(place);
+        }
+        self.report_full();
+        self.evict_longest_idle()?;
+        timeout(EVICTION_WAIT, self.places.clone().acquire_owned()).await.ok()?.ok()
+    }
+
+    /// Reports that a connection or request has found all places taken.
+    pub fn report_full(&self) {
+        self.metrics.overload.report(Resource::Connections, None);
+    }
+
+    fn evict_longest_idle(&self) -> Option<()> {
+        let mut open = lock(&self.open);
+        let idle = open.iter().filter_map(|(id, link)| Some((link.idle_since()?, *id)));
+        let (_, id) = idle.min().filter(|(since, _)| since.elapsed() >= IDLE_MIN)?;
+        open.remove(&id)?.evicted.notify_one();
+        Some(())
+    }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        lock(&self.connections.open).remove(&self.id);
+        self.connections.metrics.connections.dec();
+    }
+}
+
+impl Link {
+    pub fn new(peer: Peer, stream: WatchedStream<Box<dyn Stream>>) -> Arc<Link> {
+        Arc::new(Link {
+            peer,
+            socket: Mutex::new(Socket { stream, peeked: None }),
+            activity: Mutex::new(Activity { requests: 0, idle_since: Instant::now() }),
+            evicted: Notify::new(),
+        })
+    }
+
+    pub fn begin_request(self: &Arc<Self>) -> Busy {
+        lock(&self.activity).requests += 1;
+        Busy(self.clone())
+    }
+
+    /// Returns when the connection must close to make room for another one. A request that arrived in the same instant is cut off, as
+    /// at the idle timeout.
+    pub async fn evicted(&self) {
+        self.evicted.notified().await;
+    }
+
+    /// Returns when the client has closed its side of the connection. Must be polled by the task that reads the connection, because a
+    /// socket wakes only one reader.
+    pub async fn closed(&self) {
+        poll_fn(|context| {
+            let mut socket = lock(&self.socket);
+            if socket.peeked.is_some() {
+                return Poll::Pending;
+            }
+            let mut byte = [0];
+            let mut buffer = ReadBuf::new(&mut byte);
+            let read = std::task::ready!(Pin::new(&mut socket.stream).poll_read(context, &mut buffer));
+            if read.is_err() || buffer.filled().is_empty() {
+                return Poll::Ready(());
+            }
+            // hyper may be waiting for this byte.
+            socket.peeked = Some(byte[0]);
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
+    }
+
+    fn idle_since(&self) -> Option<Instant> {
+        let activity = lock(&self.activity);
+        (activity.requests == 0).then_some(activity.idle_since)
+    }
+}
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        let mut activity = lock(&self.0.activity);
+        activity.requests -= 1;
+        activity.idle_since = Instant::now();
+    }
+}
+
+impl AsyncRead for LinkStream {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let mut socket = lock(&self.0.socket);
+        match socket.peeked.take_if(|_| buffer.remaining() > 0) {
+            Some(byte) => {
+                buffer.put_slice(&[byte]);
+                Poll::Ready(Ok(()))
+            }
+            None => Pin::new(&mut socket.stream).poll_read(context, buffer),
+        }
+    }
+}
+
+impl AsyncWrite for LinkStream {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut lock(&self.0.socket).stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut lock(&self.0.socket).stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        lock(&self.0.socket).stream.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.0.socket).stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.0.socket).stream).poll_shutdown(context)
+    }
+}
+
+/// Returns the same response, which keeps `guard` and its place among its API key's requests until its body is sent or its client is gone.
+pub async fn hold_until_sent(response: Response<Body>, guard: impl Send + 'static) -> Response<Body> {
+    struct Unsent<T>(Bytes, T);
+    impl<T> AsRef<[u8]> for Unsent<T> {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+
+    let (mut head, body) = response.into_parts();
+    let guard = (guard, head.extensions.remove::<Arc<InProgress>>());
+    // A streamed body may be of any size, and may fail.
+    if body.size_hint().exact().is_none() {
+        let body = body.map_frame(move |frame| {
+            let _held = &guard;
+            frame
+        });
+        return Response::from_parts(head, Body::new(body));
+    }
+    // hyper drops a body as soon as it has taken its bytes, so the guard goes with the bytes.
+    let bytes = axum::body::to_bytes(body, usize::MAX).await.expect("a body of a known size is in memory");
+    Response::from_parts(head, Bytes::from_owner(Unsent(bytes, guard)).into())
+}

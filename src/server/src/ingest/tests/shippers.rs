@@ -1,0 +1,119 @@
+//! What log shippers need: short responses, retries that count once, and a share of the node for each API key.
+
+use super::{GOOD, LINES, Site, gzip};
+use crate::http::testing::{send, with_key, with_quota};
+use axum::body::Body;
+use axum::http::Request;
+use bytes::Bytes;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use hourmark_auth::account::Account;
+use hourmark_auth::quota::Quota;
+use hourmark_ingest::Settings;
+use hourmark_metrics::Resource;
+use hourmark_model::domain::ProducerId;
+use std::sync::Arc;
+
+const MAPPED: &str = "/v1/events?app=service&time=date&value=took&unit=s";
+
+fn record(host: &str) -> String {
+    format!("{{\"service\":\"a\",\"date\":1795340000.5,\"took\":0.25,\"host\":\"{host}\"}}\n")
+}
+
+#[tokio::test]
+async fn a_default_response_fits_the_buffer_of_fluent_bit() {
+    let without_time = "{\"service\":\"a\",\"date\":1795340000.5}\n".repeat(500);
+    let names: Vec<String> = (0..200).map(|column| format!("{}{column}", "\u{1}\\".repeat(50))).collect();
+    let wide_table = format!("{}\n{}\n", names.join(","), ["1"; 200].join(","));
+    let unknown_parameter = format!("/v1/events?{}=1", "x".repeat(5000));
+    for (path, body, status) in [
+        (MAPPED, record("a").repeat(100) + &without_time, 200),
+        (&format!("{MAPPED}&strict=true"), record("a") + &without_time, 400),
+        (MAPPED, without_time.clone(), 400),
+        ("/v1/events", GOOD.to_owned() + &"x\n".repeat(500), 200),
+        ("/v1/events", wide_table, 400),
+        (&unknown_parameter, String::new(), 400),
+    ] {
+        let seen = Site::new().post_to(path, &[], body).await;
+        assert_eq!(seen.status, status, "{seen:?}");
+        assert!(seen.body.len() <= 3500, "{} bytes: {seen:?}", seen.body.len());
+    }
+    let body = record("a") + &without_time;
+    let listed = async |path: &str| Site::new().post_to(path, &[], body.clone()).await.json()["errors"].clone();
+    assert_eq!(listed(MAPPED).await[0]["line"], 2);
+    assert_eq!(listed(&format!("{MAPPED}&errors_max=500")).await.as_array().unwrap().len(), 500);
+}
+
+#[tokio::test]
+async fn with_deduplicate_a_request_is_identified_by_its_body_and_its_parameters() {
+    let site = Site::new();
+    let path = format!("{MAPPED}&deduplicate=true");
+    let counts = async |path: &str, headers: &[(&str, &str)], body: Vec<u8>| {
+        let receipt = site.post_to(path, headers, body).await.json();
+        (receipt["accepted"].as_u64().unwrap(), receipt["duplicate"].as_u64().unwrap())
+    };
+    assert_eq!(counts(&path, &[], record("a").into()).await, (1, 0));
+    assert_eq!(counts(&path, &[], record("a").into()).await, (0, 1));
+    assert_eq!(counts(&path, &[("Content-Encoding", "gzip")], gzip(&record("a"))).await, (0, 1));
+    assert_eq!(counts(&path, &[], record("b").into()).await, (1, 0), "the same event from another host");
+    assert_eq!(counts(&path.replace("app=service", "app=host"), &[], record("b").into()).await, (1, 0));
+    assert_eq!(counts(MAPPED, &[], record("a").into()).await, (1, 0), "it is opt-in");
+    let numbered = [("Hourmark-Producer", "p"), ("Hourmark-Sequence", "1")];
+    assert_eq!(counts(&path, &numbered, record("a").into()).await, (1, 0), "a sequence number takes precedence");
+}
+
+#[tokio::test]
+async fn a_body_that_is_resent_with_the_right_content_type_is_not_a_duplicate() {
+    let site = Site::new();
+    let post = |content_type: &str| {
+        let request = Request::post("/v1/events?deduplicate=true").header("content-type", content_type);
+        send(&site.router, request.body(Body::from(format!("[{}]", GOOD.trim()))).unwrap())
+    };
+    assert_eq!(post(LINES).await.status, 400);
+    assert_eq!(post("application/json").await.json()["accepted"], 1);
+}
+
+#[tokio::test]
+async fn no_client_can_use_the_producer_of_body_hashes() {
+    let reserved = ProducerId::of_bodies();
+    let headers = [("Hourmark-Producer", reserved.as_str()), ("Hourmark-Sequence", "1")];
+    assert_eq!(Site::new().post_to("/v1/events", &headers, GOOD.to_owned()).await.status, 400);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_lines_use_up_the_quota_whatever_the_response_is() {
+    let bad_lines = "x\n".repeat(1000);
+    for (content_type, body, status) in [
+        (LINES, format!("{GOOD}{bad_lines}"), 200),
+        ("text/csv", format!("app,time,latency_ms\na,2026-03-01T10:00:00Z,1\n{bad_lines}"), 200),
+        ("text/plain", bad_lines.clone(), 400),
+    ] {
+        let request = Request::post("/v1/events").header("content-type", content_type).body(body.into()).unwrap();
+        let request = with_quota("key", Quota { events_per_second: Some(10), ..Quota::default() }, request);
+        let account = request.extensions().get::<Arc<Account>>().unwrap().clone();
+        assert_eq!(send(&Site::new().router, request).await.status, status, "{content_type}");
+        // The clock is paused, so this returns once all other tasks are idle.
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        assert!(account.count_events(0).is_err(), "{content_type}");
+    }
+}
+
+#[tokio::test]
+async fn stalled_uploads_of_one_key_leave_memory_for_other_keys() {
+    let site = Site::with(Settings { in_flight_bytes_max: 8000, ..Settings::default() });
+    let request = |key: &str, body: Body| {
+        with_key(key, Request::post("/v1/events").header("content-type", LINES).body(body).unwrap())
+    };
+    let account = request("greedy", Body::empty()).into_parts().0.extensions;
+    let mut stalled = Vec::new();
+    let mut rejected = 0;
+    for _ in 0..8 {
+        let start = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![b' '; 1000]))]);
+        let mut upload = request("greedy", Body::from_stream(start.chain(stream::pending())));
+        *upload.extensions_mut() = account.clone();
+        let mut response = site.router.answer(upload);
+        rejected += u64::from((&mut response).now_or_never().is_some_and(|response| response.status() == 429));
+        stalled.push(response);
+    }
+    assert_eq!((rejected, site.metrics.overload.count(Resource::WriteMemory)), (1, 1));
+    assert_eq!(send(&site.router, request("other", GOOD.into())).await.status, 200);
+}

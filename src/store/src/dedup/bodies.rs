@@ -1,0 +1,60 @@
+//! Recognises retries of requests that have no sequence number, by the hash of their body. Pure.
+//!
+//! Hashes have no order, so the rule for producers ("remember the highest sequences") does not work for them. They are remembered in
+//! *generations* instead. A generation ends with its hour, or when it is full. Each is a window in the table of producers, under a name
+//! that no producer can have, so it is stored, snapshotted and digested like any other window.
+//!
+//! The newest [`GENERATIONS`] are kept. While no generation fills up, a hash is thus remembered for at least two hours. Otherwise it is
+//! remembered for at least one hour or one full generation of newer requests, whichever is less. Hours without requests start no
+//! generation, so an outage does not count, but no hash is recognised after [`AGE_MAX_HOURS`]. A request is never rejected for lack of
+//! room: log shippers would retry it forever.
+
+use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows, Slot};
+use hourmark_model::format::PARTS_MAX;
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Requests in a full generation. Each takes about 200 bytes of memory.
+pub const GENERATION_REQUESTS_MAX: u64 = 1 << 16;
+const _: () = assert!((PARTS_MAX as u64) < GENERATION_REQUESTS_MAX);
+
+const GENERATIONS: usize = 3;
+const AGE_MAX_HOURS: u32 = 24;
+
+/// The start of every generation's name. A producer ID has no control characters.
+const PREFIX: &str = "\0";
+
+/// Returns the first attempt of the request with this hash, if it is remembered.
+pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option<&T> {
+    let recent = generations(table).filter(|(_, window)| hour < window.seen_hour().saturating_add(AGE_MAX_HOURS));
+    recent.filter_map(|(_, window)| window.get(hash)).next()
+}
+
+/// Remembers the first attempt of a request that [`find`] does not know. `hour` is that of the log's clock, `offset` that of the entry.
+pub fn remember<T: Slot>(table: &mut SequenceWindows<T>, hash: u64, first: T, hour: u32, offset: u64) {
+    let newest = generations(table).next_back();
+    let current = newest.filter(|(_, window)| window.seen_hour() == hour && window.count() < GENERATION_REQUESTS_MAX);
+    let owner = match current {
+        Some((owner, _)) => owner.clone(),
+        None => begin_generation(table, hour, offset),
+    };
+    table.insert(&owner, hash, first, offset);
+}
+
+fn begin_generation<T: Slot>(table: &mut SequenceWindows<T>, hour: u32, offset: u64) -> Owner {
+    let existing: Vec<Owner> = generations(table).map(|(owner, _)| owner.clone()).collect();
+    for oldest in existing.iter().rev().skip(GENERATIONS - 1) {
+        table.evict(oldest);
+    }
+    // Names sort by age, and are never used again. An entry has fewer parts than a generation, so it begins at most one.
+    let owner: Owner = format!("{PREFIX}{offset:020}").as_bytes().into();
+    table.admit(&owner, hour);
+    owner
+}
+
+/// The generations, oldest first.
+fn generations<T: Slot>(
+    table: &SequenceWindows<T>,
+) -> impl DoubleEndedIterator<Item = (&Owner, &Arc<SequenceWindow<T>>)> {
+    table.owners().range::<[u8], _>((Bound::Included(PREFIX.as_bytes()), Bound::Excluded(&b"\x01"[..])))
+}
