@@ -179,7 +179,7 @@ fn a_batch_is_answered_for_as_its_lines_are() {
     );
     assert_eq!(
         send("binary", "0,2996,4,"),
-        (code, [rejected, &sent_before, advice].concat()),
+        (code, [rejected, &sent_before, &advice[advice.find("Do not send").unwrap()..]].concat()),
         "sent again, counted once"
     );
 }

@@ -1,6 +1,6 @@
 //! `hourmark send` with input that goes on: a pipe, and a log that is followed.
 
-use crate::support::{Node, Nodes, binary, event, eventually, single};
+use crate::support::{Node, Nodes, binary, event, eventually, hourmark, request, single};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::ops::Range;
@@ -303,4 +303,66 @@ fn history_that_is_compressed_later_stays_history() {
     counted(node, 4);
     send.interrupt();
     counted(node, 4);
+}
+
+/// Lines of an access log for these apps. The response times are `first`, `first + 1`, and so on, in seconds.
+fn visits(apps: &[&str], first: u64) -> String {
+    let line = |(seconds, app): (u64, &&str)| {
+        format!(
+            "127.0.0.1 - - [01/Mar/2026:10:00:00 +0000] \"GET /{app}/7 HTTP/1.1\" 200 512 \"-\" \"curl\" {seconds}.000\n"
+        )
+    };
+    (first..).zip(apps).map(line).collect()
+}
+
+#[test]
+fn lines_of_rejected_apps_are_reported_and_the_other_lines_count_once() {
+    let mut cluster = single(&["--apps-max", "2"]);
+    let server = cluster.nodes[0].http.clone();
+    let create = |arguments: &[&str]| {
+        let ran = hourmark(&[&["key", "create", "--server", server.as_str()][..], arguments].concat());
+        assert!(ran.status.success(), "{ran:?}");
+        String::from_utf8(ran.stdout).unwrap().trim().to_owned()
+    };
+    let writer = create(&["web", "--can", "write", "--apps", "/shop*"]);
+    let admin = format!("Bearer {}", create(&["ops", "--can", "admin"]));
+    let follow = ["--follow", "app.log", "--state", "state", "--key", &writer];
+    let assert_counted = |app: &str, count: u64, seconds: u64| {
+        let path = format!("/v1/apps/%2F{app}/hours/2026-03-01T10");
+        let hour = eventually(&format!("{count} events of {app}"), || {
+            let hour = request(&server, "GET", &path, &[("authorization", admin.as_str())], &[])?.body;
+            Some(hour).filter(|hour| hour["count"].as_u64() >= Some(count))
+        });
+        assert_eq!((hour["count"].as_u64(), hour["sum_ms"].as_f64()), (Some(count), Some(1000.0 * seconds as f64)));
+    };
+    let log = cluster.directory.path().join("app.log");
+
+    // One app is outside the key's scope.
+    append(&log, &visits(&["shop", "wp-admin", "shop-eu", "shop"], 1));
+    let send = Send::start(&cluster, &follow);
+    eventually("the report", || {
+        send.told().contains("line 2: app_not_allowed: skipped app \"/wp-admin\"").then_some(())
+    });
+    assert_counted("shop", 2, 1 + 4);
+
+    // The cluster has no room for a third app.
+    append(&log, &visits(&["shop", "shop-new", "shop-eu"], 5));
+    eventually("the report", || send.told().contains("line 6: too_many_apps: skipped app \"/shop-new\"").then_some(()));
+    assert_counted("shop-eu", 2, 3 + 7);
+    assert_eq!(send.told().matches("warning: the app is the first path segment").count(), 1);
+
+    // The request with the rejected app is found in the state file.
+    let reported = send.told().len();
+    cluster.nodes[0].signal("KILL");
+    append(&log, &visits(&["cgi-bin", "shop", "cgi-bin"], 8));
+    eventually("an attempt", || send.told()[reported..].contains("no response yet").then_some(()));
+    drop(send);
+    append(&log, &visits(&["shop"], 11));
+    cluster.nodes[0].start();
+    let send = Send::start(&cluster, &follow);
+    assert_counted("shop", 5, 1 + 4 + 5 + 9 + 11);
+    let (code, told) = send.interrupt();
+    assert!(code == Some(0) && told.contains("2 lines of the previous run: app_not_allowed"), "{told}");
+    assert_counted("shop", 5, 1 + 4 + 5 + 9 + 11);
+    assert_counted("shop-eu", 2, 3 + 7);
 }

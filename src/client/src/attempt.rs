@@ -1,7 +1,7 @@
 //! One attempt at one server, and what its answer means.
 
 use super::download::Download;
-use super::error::{Error, ErrorResponse};
+use super::error::{Error, ErrorResponse, Rejection};
 use super::servers::without_secret;
 use super::{page, tls};
 use bytes::{Bytes, BytesMut};
@@ -63,9 +63,15 @@ struct Problem {
     detail: String,
 }
 
-/// Makes one attempt at the server that messages call `base`.
-pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Failed> {
-    read(base, request.send().await.map_err(|error| broken(&error))?).await
+/// The field that a 403 response to events adds to [`Problem`].
+#[derive(Deserialize)]
+struct Forbidden {
+    scope: Vec<String>,
+}
+
+/// Makes one attempt at the server that messages call `base`. An error in `final_codes` ends the retries, whatever its status.
+pub async fn attempt(base: &str, request: RequestBuilder, final_codes: &[&str]) -> Result<Reply, Failed> {
+    read(base, request.send().await.map_err(|error| broken(&error))?, final_codes).await
 }
 
 /// Like [`attempt`], but leaves the body of a success unread. `limit` is for all but that.
@@ -76,7 +82,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
             status @ StatusCode::OK => {
                 Ok(Reply { server: base.to_owned(), status, body: Bytes::new(), unread: Some(Box::new(response)) })
             }
-            _ => read(base, response).await,
+            _ => read(base, response, &[]).await,
         }
     };
     let cause = Cause::Timeout { was_connected: true };
@@ -84,7 +90,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
     tokio::time::timeout(limit, begin).await.map_err(late)?
 }
 
-async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
+async fn read(base: &str, mut response: Response, final_codes: &[&str]) -> Result<Reply, Failed> {
     let (status, pause) = (response.status(), retry_after(&response));
     if let Some(target) = response.headers().get(header::LOCATION).filter(|_| status.is_redirection()) {
         let target = String::from_utf8_lossy(target.as_bytes());
@@ -106,6 +112,7 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
         return Ok(reply);
     }
     Err(match reply.problem() {
+        Some(problem) if final_codes.contains(&problem.code.as_str()) => return Ok(reply),
         Some(ErrorResponse { status, code, detail, .. }) => {
             Failed { why: format!("{status} {code}: {detail}"), pause, cause: Cause::Passing }
         }
@@ -162,8 +169,14 @@ impl Reply {
 
     /// The error for a status that is no success.
     pub fn refusal(&self) -> Error {
-        let refusal = self.problem().unwrap_or_else(|| self.refused(None, self.foreign()));
-        Error::Refused(Box::new(refusal))
+        Error::Refused(self.rejection().response)
+    }
+
+    /// Like [`Reply::refusal`], with the scope of the API key.
+    pub fn rejection(&self) -> Rejection {
+        let response = self.problem().unwrap_or_else(|| self.refused(None, self.foreign()));
+        let scope = serde_json::from_slice::<Forbidden>(&self.body).ok().map(|forbidden| forbidden.scope);
+        Rejection { response: Box::new(response), scope }
     }
 
     /// The refusal, if it is a node's.

@@ -68,6 +68,15 @@ pub struct ErrorResponse {
     pub detail: String,
 }
 
+/// A node's rejection of a whole request with events. This attempt stored nothing, unless the code is `partly_refused`.
+#[derive(Debug)]
+pub struct Rejection {
+    /// The error.
+    pub response: Box<ErrorResponse>,
+    /// The apps that the API key can write to, as names and prefixes that end with `*`, if the response lists them.
+    pub scope: Option<Vec<String>>,
+}
+
 /// Formats a duration for people: in seconds, with one decimal if needed.
 pub fn in_seconds(time: Duration) -> String {
     let tenths = (time.as_millis() + 50) / 100;

@@ -47,7 +47,7 @@ impl Run<'_> {
                 }),
             );
         }
-        if counted > 0 && !self.is_selected {
+        if accepted > 0 && !self.is_selected {
             // `erase` counts the file's events itself, but cannot know which of them were too early or too late.
             let is_needed = self.is_any_rejected_for_time && !self.is_resumed;
             let events = if is_needed { format!(" --events {counted}") } else { String::new() };
@@ -82,5 +82,29 @@ impl Run<'_> {
         let input = self.file.map_or("input".into(), Path::to_string_lossy);
         let mut names = (1u64..).map(|round| format!("{input}.rejected-{round}"));
         names.find(|name| !Path::new(name).exists()).expect("there are more names than files")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_run_that_counted_events_says_how_to_undo_it() {
+        for (accepted, duplicate) in [(5, 0), (2, 3), (0, 5), (0, 0)] {
+            let run = Run {
+                file: Some(Path::new("events.csv")),
+                flags: String::new(),
+                same_requests: None,
+                is_selected: false,
+                is_resumed: false,
+                totals: &Totals { accepted, duplicate, ..Totals::default() },
+                rejected_line_numbers: None,
+                as_they_were: None,
+                is_any_rejected_for_time: false,
+            };
+            let advice = run.advice().join("\n");
+            assert_eq!(advice.contains("To undo this import"), accepted > 0, "{advice}");
+        }
     }
 }

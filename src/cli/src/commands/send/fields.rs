@@ -14,7 +14,7 @@ pub struct Fields {
     app_field: Option<String>,
     /// Use this app name for all events
     #[arg(long, value_name = "NAME", conflicts_with = "app_field", value_parser = app)]
-    fixed_app: Option<String>,
+    pub fixed_app: Option<String>,
     /// Field with the timestamp. Use DATE+TIME to combine two fields
     #[arg(long, value_name = "FIELD")]
     time: Option<String>,

@@ -18,6 +18,7 @@ mod input;
 mod ledger;
 mod lines;
 mod parquet;
+mod parquet_depth;
 mod pipe;
 mod rejects;
 mod report;

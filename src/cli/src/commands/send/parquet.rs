@@ -1,5 +1,6 @@
 //! Reads a Parquet file as the rows of a CSV, so that its columns are chosen and read like those of any table.
 
+use super::parquet_depth;
 use hourmark_model::domain::EventTime;
 use hourmark_readers::{DetectError, HEAD_BYTES, Mapping, Plan, recognise_parquet_rows};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
@@ -18,6 +19,9 @@ const ROWS: usize = 1024;
 
 /// Letters of a text that are kept: more than any app has.
 const LETTERS_MAX: usize = 300;
+
+/// The readers' limit for the columns of a table. They do not recognize a wider header as one.
+const COLUMNS_MAX: usize = 2048;
 
 /// The rows, after a header.
 pub struct Rows {
@@ -46,7 +50,16 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, ParquetError>) -> io::Result<T> {
 
 impl Rows {
     pub fn new(file: impl ChunkReader + 'static) -> io::Result<Rows> {
-        Ok(Rows::of(Arc::new(guarded(|| SerializedFileReader::new(file))?), |_| true))
+        parquet_depth::check(&file)?;
+        let rows = Rows::of(Arc::new(guarded(|| SerializedFileReader::new(file))?), |_| true);
+        if rows.columns.len() > COLUMNS_MAX {
+            return Err(io::Error::other(format!(
+                "the Parquet file has {} columns, but the limit is {COLUMNS_MAX}; export only the columns with the app, the \
+                 timestamp and the response time",
+                rows.columns.len()
+            )));
+        }
+        Ok(rows)
     }
 
     fn of(file: Arc<dyn FileReader>, is_read: impl Fn(usize) -> bool) -> Rows {
@@ -193,4 +206,66 @@ fn time(ms: i128, is_utc: bool) -> String {
 fn quoted(bytes: &[u8]) -> String {
     let text: String = String::from_utf8_lossy(bytes).chars().take(LETTERS_MAX).collect();
     format!("\"{}\"", text.replace('"', "\"\"").replace(['\n', '\r'], "\u{1e}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    /// A schema element for a required 32-bit column, in Thrift's compact protocol.
+    const COLUMN: &[u8] = b"\x15\x02\x25\x00\x18\x01c\x00";
+
+    fn varint(mut number: usize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        while number >= 0x80 {
+            bytes.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        bytes.push(number as u8);
+        bytes
+    }
+
+    fn group(children: usize) -> Vec<u8> {
+        [b"\x35\x00\x18\x01g\x15".to_vec(), varint(2 * children), vec![0]].concat()
+    }
+
+    /// Opens a file without rows. The library's writer is not used, because it recurses too.
+    fn open(schema: &[Vec<u8>]) -> Result<(), String> {
+        let no_rows = b"\x16\x00\x19\x0c\x00".to_vec();
+        let footer = [b"\x15\x02\x19\xfc".to_vec(), varint(schema.len()), schema.concat(), no_rows].concat();
+        let length = (footer.len() as u32).to_le_bytes().to_vec();
+        let file = [b"PAR1".to_vec(), footer, length, b"PAR1".to_vec()].concat();
+        Rows::new(Bytes::from(file)).map(|_| ()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_deeply_nested_schema_is_rejected_before_the_stack_overflows() {
+        let nested = |depth: usize| [vec![group(1); depth], vec![COLUMN.to_vec()]].concat();
+        assert_eq!(open(&nested(128)), Ok(()));
+        for depth in [129, 100_000] {
+            assert!(open(&nested(depth)).unwrap_err().contains("nested more than 128 levels"));
+        }
+        let siblings = (0..500).flat_map(|_| nested(2));
+        assert_eq!(open(&std::iter::once(group(500)).chain(siblings).collect::<Vec<_>>()), Ok(()));
+    }
+
+    #[test]
+    fn too_many_columns_are_rejected_with_the_limit() {
+        let wide = |columns: usize| [vec![group(columns)], vec![COLUMN.to_vec(); columns]].concat();
+        assert_eq!(open(&wide(COLUMNS_MAX)), Ok(()));
+        assert!(open(&wide(20_000)).unwrap_err().contains("has 20000 columns, but the limit is 2048"));
+    }
+
+    #[test]
+    fn the_limit_of_columns_is_that_of_the_readers() {
+        let is_recognized = |columns: usize| {
+            let names: Vec<String> = (3..columns).map(|column| format!("c{column}")).collect();
+            let cells = ",".repeat(names.len());
+            let table = format!("app,time,latency_ms,{}\na,2026-03-01T10:00:00Z,1{cells}\n", names.join(","));
+            recognise_parquet_rows(table.as_bytes(), true, &Mapping::default()).is_ok()
+        };
+        assert!(is_recognized(COLUMNS_MAX));
+        assert!(!is_recognized(COLUMNS_MAX + 1));
+    }
 }

@@ -5,7 +5,7 @@ use super::encode::{Encoded, encode};
 use crate::body_format::BodyFormat;
 use bytes::Bytes;
 use cluster::environment::Tasks;
-use hourmark_client::{Client, Error, Events, Receipt};
+use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_readers::Layout;
 use std::cell::Cell;
 use std::io::{self, Write as _};
@@ -40,6 +40,12 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    /// Encodes lines as a batch.
+    pub fn batch(lines: Bytes, layout: Layout) -> Prepared {
+        let encoded = encode(lines, layout);
+        Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
+    }
+
     /// The receipt for the lines, of that for the request.
     pub fn receipt(self, receipt: Receipt) -> Result<Receipt, Error> {
         let Some(encoded) = self.encoded else { return Ok(receipt) };
@@ -71,15 +77,29 @@ impl Sender<'_> {
             return Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None };
         }
         let layout = layout.clone();
-        let encoded = self.tasks.in_turn(move || encode(lines, layout)).await;
-        Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
+        self.tasks.in_turn(move || Prepared::batch(lines, layout)).await
     }
 
     pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
-        let (body, encoding) = self.compress(body).await;
-        let (media_type, producer) = (format.media_type(), &self.producer);
-        let events = Events { body, media_type, encoding, producer, sequence, errors_max: LINES_MAX };
+        let events = self.events(sequence, body, format).await;
         self.client.send(&events, || self.progressed_at.get() + self.timeout).await
+    }
+
+    /// Like [`Sender::request`], with [`Client::offer`].
+    pub async fn offer(
+        &self,
+        sequence: u64,
+        body: Bytes,
+        format: BodyFormat,
+    ) -> Result<Result<Receipt, Rejection>, Error> {
+        let events = self.events(sequence, body, format).await;
+        self.client.offer(&events, || self.progressed_at.get() + self.timeout).await
+    }
+
+    async fn events(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Events<'_> {
+        let (body, encoding) = self.compress(body).await;
+        let media_type = format.media_type();
+        Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX }
     }
 
     async fn compress(&self, body: Bytes) -> (Bytes, Option<&'static str>) {

@@ -13,6 +13,12 @@ use hourmark_readers::{HEAD_BYTES, Mapping, Plan, recognise};
 /// Bytes of a [`Sample`], unless it takes more to show the form.
 const SAMPLE_BYTES: usize = 8 << 10;
 
+/// How [`Plan::describe`] names the default app of an access log.
+const APP_FROM_PATH: &str = "(app: first path segment;";
+
+const APP_FROM_PATH_WARNING: &str = "warning: the app is the first path segment, so any visitor can create apps by requesting \
+    other paths. Pass --fixed-app NAME, or limit the apps with the scope of an API key. To keep this default, pass --app section.";
+
 /// Makes plans, and says what they are.
 pub struct Forms<'a> {
     arguments: &'a Arguments,
@@ -72,6 +78,10 @@ impl Forms<'_> {
         }
         if let Some(what) = what.filter(|what| self.said.as_ref() != Some(what)) {
             tell(format_args!("reading {} as {what}", self.arguments.files[0].display()));
+            let has_warned = self.said.as_ref().is_some_and(|said| said.contains(APP_FROM_PATH));
+            if mapping.app.is_none() && what.contains(APP_FROM_PATH) && !has_warned {
+                tell(APP_FROM_PATH_WARNING);
+            }
             self.said = Some(what);
         }
         Ok(Some(plan))

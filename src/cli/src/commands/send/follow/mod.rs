@@ -3,10 +3,13 @@
 //! One request is in flight at a time. Before it is sent, its body and the position behind its lines are made durable together
 //! ([`state`]). After a crash that body is sent again under the same sequence, so it counts once whether it had arrived or not, and
 //! reading goes on behind it. Which file has the lines behind that position by then is found by content ([`generations`]).
+//!
+//! No line may stop the log permanently. A request that is rejected because of some of its lines is sent in parts ([`split`]).
 
 mod forms;
 mod generations;
 mod log_file;
+mod split;
 mod state;
 mod track;
 
@@ -14,20 +17,23 @@ use super::Arguments;
 use super::chunk::{Body, LINES_MAX};
 use super::ledger::Ledger;
 use super::report::Report;
-use super::sender::Sender;
+use super::sender::{Prepared, Sender};
 use crate::body_format::BodyFormat;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::process::tell;
 use crate::signals::Signals;
+use bytes::Bytes;
 use forms::Forms;
 use generations::{Generation, Generations};
-use hourmark_client::{Client, Error, Receipt};
+use hourmark_client::{Client, Error, LineError, Receipt, Rejection, join_tokens};
 use hourmark_readers::ndjson::LINE_BYTES_MAX;
-use hourmark_readers::{Plan, Records};
+use hourmark_readers::{Layout, Plan, Records};
 use log_file::History;
+use split::{App, Skipped, Split};
 use state::{Pending, Sample, State, Store};
 use std::cell::Cell;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -44,6 +50,9 @@ const READ_BYTES: usize = LINE_BYTES_MAX + 2;
 
 /// How long the lines below an open quote wait for it to be closed.
 const HELD_MAX: Duration = Duration::from_secs(1);
+
+/// How long to wait if the cluster has no room for the app of `--fixed-app`. Only an operator can make room.
+const APPS_LIMIT_PAUSE: Duration = Duration::from_secs(30);
 
 /// Follows a log until a signal comes. Returns the producer.
 pub async fn run(
@@ -73,6 +82,7 @@ pub async fn run(
                 history,
                 sample: Sample::default(),
                 tracks: Vec::new(),
+                split: None,
             }
         }
     };
@@ -115,12 +125,26 @@ struct Follower<'a> {
     forms: Forms<'a>,
 }
 
+/// The outcome of the pending request.
+enum Delivered {
+    /// The receipt for the body as it was.
+    Whole(Receipt),
+    /// The sum of the receipts for the parts of the body's batch, and the apps that no part had.
+    InParts(Receipt, Vec<SkippedApp>),
+}
+
+/// An app whose events were not sent.
+struct SkippedApp {
+    /// See [`App::places`].
+    places: Range<u64>,
+    code: String,
+    message: String,
+}
+
 impl Follower<'_> {
     async fn follow(&mut self, is_ending: &Cell<bool>) -> Outcome {
         if self.state.pending.is_some() {
-            // Its lines are not known any more.
-            let receipt = Receipt { errors: Vec::new(), ..self.deliver().await? };
-            self.ledger.answer(0, 1, 0, receipt);
+            self.resend().await?;
         }
         loop {
             // After a signal, what the log has by now is still read once.
@@ -204,32 +228,127 @@ impl Follower<'_> {
         self.state.pending =
             Some(Pending { body: prepared.bytes.clone(), is_batch: prepared.format == BodyFormat::Binary });
         self.save()?;
-        let receipt = prepared.receipt(self.deliver().await?)?;
+        let receipt = match self.deliver().await? {
+            Delivered::Whole(receipt) => prepared.receipt(receipt)?,
+            Delivered::InParts(mut receipt, skipped) => {
+                for SkippedApp { places, code, message } in skipped {
+                    receipt.rejected += places.end - places.start;
+                    receipt.errors.extend(places.map(|line| LineError {
+                        line,
+                        code: code.clone(),
+                        message: message.clone(),
+                    }));
+                }
+                Prepared::batch(body.bytes.clone(), plan.layout.clone()).receipt(receipt)?
+            }
+        };
         self.report.begin(None, &plan.layout, None);
         self.report.answered(self.ledger.first_open(), &body, receipt, self.ledger.totals.bytes, self.ledger)
     }
 
-    /// Sends the pending request until it is answered: a log outlives any outage.
-    async fn deliver(&mut self) -> Result<Receipt, Failure> {
+    /// Sends the request that an earlier run has left. Its line numbers are not known any more, so skipped lines are reported by app.
+    async fn resend(&mut self) -> Outcome {
+        let (receipt, skipped) = match self.deliver().await? {
+            Delivered::Whole(receipt) => (receipt, Vec::new()),
+            Delivered::InParts(receipt, skipped) => (receipt, skipped),
+        };
+        for SkippedApp { places, code, message } in skipped {
+            let count = places.end - places.start;
+            let lines = if count == 1 { "line" } else { "lines" };
+            tell(format_args!("{count} {lines} of the previous run: {code}: {message}"));
+            self.ledger.totals.rejected += count;
+        }
+        self.ledger.answer(0, 1, 0, Receipt { errors: Vec::new(), ..receipt });
+        Ok(())
+    }
+
+    /// Sends the pending request, in parts if some of its lines make a node reject it.
+    async fn deliver(&mut self) -> Result<Delivered, Failure> {
         let Pending { body, is_batch } = self.state.pending.clone().expect("the callers have seen it");
         let format = if is_batch { BodyFormat::Binary } else { BodyFormat::Ndjson };
-        let receipt = loop {
-            self.sender.progressed_at.set(Instant::now());
-            match self.sender.request(self.state.sequence, body.clone(), format).await {
-                Ok(receipt) => break receipt,
-                Err(error @ Error::Unavailable { .. }) => tell(format_args!("{error}; retrying")),
-                Err(error @ Error::Unreachable { .. }) => return Err(error.into()),
-                Err(error) => {
-                    return Err(Failure::new(
-                        Exit::Failed,
-                        format!("{error}\nThese lines will be resent on the next run."),
-                    ));
+        let delivered = if self.state.split.is_some() {
+            self.deliver_in_parts(body, None).await?
+        } else {
+            match self.request(body.clone(), format).await? {
+                Ok(receipt) => Delivered::Whole(receipt),
+                Err(rejection) if !split::may_be_caused_by_line(&rejection.response, format) => {
+                    return Err(stopped(rejection.response));
                 }
+                Err(rejection) if is_batch => self.deliver_in_parts(body, Some(rejection)).await?,
+                // The batch may be accepted as it is, because it has no invalid lines.
+                Err(_) => self.deliver_in_parts(Layout::default().encode(&body).batch, None).await?,
             }
         };
-        (self.state.pending, self.state.sequence) = (None, self.state.sequence + 1);
+        self.state.pending = None;
+        self.state.split = None;
+        // Also if all lines were skipped: an earlier attempt may have used the number.
+        self.state.sequence += 1;
         self.save()?;
-        Ok(receipt)
+        Ok(delivered)
+    }
+
+    /// Sends a batch in parts, each of which is saved first. `known`: the response to the whole batch, if it was just sent.
+    async fn deliver_in_parts(&mut self, batch: Bytes, mut known: Option<Rejection>) -> Result<Delivered, Failure> {
+        let apps = split::apps_of(&batch)
+            .map_err(|error| Failure::new(Exit::Failed, format!("cannot decode the pending request: {error}")))?;
+        self.state.pending = Some(Pending { body: batch, is_batch: true });
+        let mut total =
+            Receipt { accepted: 0, duplicate: 0, rejected: 0, errors: Vec::new(), token: None, warnings: Vec::new() };
+        while let Some(part) = self.state.split.get_or_insert_with(|| Split::new(&apps)).current() {
+            let response = match known.take() {
+                Some(rejection) => Err(rejection),
+                None => {
+                    self.save()?;
+                    self.request(split::batch_of(&apps, &part), BodyFormat::Binary).await?
+                }
+            };
+            // If all lines have the same app, the fault is in the flags or in the key, and skipping would discard the whole log.
+            let is_fixed_app = part.len() == 1 && self.arguments.fields.fixed_app.as_ref() == Some(&apps[part[0]].name);
+            let progress = self.state.split.as_mut().expect("the loop's condition has set it");
+            match response {
+                Ok(receipt) => {
+                    add_receipt(&mut total, receipt, &split::places_of(&apps, &part));
+                    progress.acknowledge();
+                    self.state.sequence += 1;
+                }
+                Err(rejection) if rejection.response.code == "sequence_reused" => {
+                    let events = split::places_of(&apps, &progress.remove_stored()).len() as u64;
+                    self.state.sequence += 1;
+                    total.duplicate += events;
+                    tell(format_args!(
+                        "warning: {events} events were not resent, because an earlier attempt with them reached the cluster; \
+                         if that attempt failed midway, some of them are missing"
+                    ));
+                }
+                Err(rejection) if is_fixed_app && rejection.response.code == "too_many_apps" => {
+                    tell(format_args!("{}; retrying", rejection.response));
+                    sleep(APPS_LIMIT_PAUSE).await;
+                }
+                Err(rejection)
+                    if !is_fixed_app
+                        && !part.is_empty()
+                        && split::may_be_caused_by_line(&rejection.response, BodyFormat::Binary) =>
+                {
+                    progress.reduce(&apps, &rejection);
+                }
+                Err(rejection) => return Err(stopped(rejection.response)),
+            }
+        }
+        let skipped = self.state.split.iter().flat_map(|progress| &progress.skipped);
+        Ok(Delivered::InParts(total, skipped.flat_map(|skipped| skipped_apps(skipped, &apps)).collect()))
+    }
+
+    /// Sends a body under the current sequence number until there is a response: a log outlives any outage.
+    async fn request(&self, body: Bytes, format: BodyFormat) -> Result<Result<Receipt, Rejection>, Failure> {
+        loop {
+            self.sender.progressed_at.set(Instant::now());
+            match self.sender.offer(self.state.sequence, body.clone(), format).await {
+                Ok(response) => return Ok(response),
+                Err(error @ Error::Unavailable { .. }) => tell(format_args!("{error}; retrying")),
+                Err(error @ Error::Unreachable { .. }) => return Err(error.into()),
+                Err(error) => return Err(stopped(error)),
+            }
+        }
     }
 
     fn save(&mut self) -> Outcome {
@@ -238,6 +357,32 @@ impl Follower<'_> {
             .save(&self.state)
             .map_err(|error| Failure::io(format!("writing the state file {}", self.store.path.display()), &error))
     }
+}
+
+/// The failure for an error that skipping lines would not fix.
+fn stopped(error: impl std::fmt::Display) -> Failure {
+    Failure::new(Exit::Failed, format!("{error}\nThese lines will be resent on the next run."))
+}
+
+/// Adds the receipt for a part to that for the whole batch. `places`: the position in that batch of each event of the part.
+fn add_receipt(total: &mut Receipt, part: Receipt, places: &[u64]) {
+    total.accepted += part.accepted;
+    total.duplicate += part.duplicate;
+    total.rejected += part.rejected;
+    total.token = Some(join_tokens(total.token.iter().chain(&part.token).map(String::as_str)));
+    total.errors.extend(part.errors.into_iter().filter_map(|error| {
+        let index = usize::try_from(error.line.checked_sub(1)?).ok()?;
+        Some(LineError { line: *places.get(index)?, ..error })
+    }));
+}
+
+fn skipped_apps(skipped: &Skipped, apps: &[App]) -> Vec<SkippedApp> {
+    let describe = |app: &App| SkippedApp {
+        places: app.places.clone(),
+        code: skipped.code.clone(),
+        message: format!("skipped app {:?}: {}", app.name, skipped.reason),
+    };
+    skipped.apps.iter().map(|index| describe(&apps[*index])).collect()
 }
 
 /// The whole records at the start of these bytes. `is_over`: a quote that is open at the end of the file is not waited for.

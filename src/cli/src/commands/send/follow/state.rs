@@ -1,6 +1,7 @@
 //! What `--follow` remembers across its restarts, in a file that is replaced as a whole.
 
 use super::log_file::History;
+use super::split::Split;
 use super::track::Track;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The first bytes of the file, with the version of its layout.
 const MAGIC: &[u8] = b"hourmark follow 2\n";
+
+/// The same for a state that is followed by its [`Split`]. An older version must reject this file, or it would resend the whole batch.
+const MAGIC_WITH_SPLIT: &[u8] = b"hourmark follow 3\n";
 
 /// The state.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,6 +27,9 @@ pub struct State {
     pub history: History,
     pub sample: Sample,
     pub tracks: Vec<Track>,
+    /// Set while `pending` is a batch that is sent in parts. `sequence` is then that of the current part.
+    #[serde(skip)]
+    pub split: Option<Split>,
 }
 
 /// What gives the plan of the file that was recognised last once more.
@@ -77,10 +84,14 @@ impl Store {
 
     /// Returns when the state is durable.
     pub fn save(&self, state: &State) -> io::Result<()> {
-        let content = postcard::to_allocvec(state).map_err(io::Error::other)?;
+        let (magic, content) = match &state.split {
+            None => (MAGIC, postcard::to_allocvec(state)),
+            Some(split) => (MAGIC_WITH_SPLIT, postcard::to_allocvec(&(state, split))),
+        };
+        let content = content.map_err(io::Error::other)?;
         let new = self.path.with_added_extension("new");
         let mut file = File::create(&new)?;
-        file.write_all(&[MAGIC, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())?;
+        file.write_all(&[magic, &crc32c::crc32c(&content).to_le_bytes(), &content].concat())?;
         file.sync_all()?;
         fs::rename(new, &self.path)?;
         self.path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
@@ -88,6 +99,45 @@ impl Store {
 }
 
 fn decode(bytes: &[u8]) -> Option<State> {
-    let (checksum, content) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
-    postcard::from_bytes(content).ok().filter(|_| crc32c::crc32c(content) == u32::from_le_bytes(*checksum))
+    let rest = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_WITH_SPLIT))?;
+    let (checksum, content) = rest.split_first_chunk()?;
+    if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+    if bytes.starts_with(MAGIC) {
+        return postcard::from_bytes(content).ok();
+    }
+    let (state, split): (State, Split) = postcard::from_bytes(content).ok()?;
+    Some(State { split: Some(split), ..state })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::send::follow::split::apps_of;
+    use hourmark_readers::Layout;
+
+    #[test]
+    fn the_progress_of_a_split_survives_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(&directory.path().join("state")).unwrap();
+        let line = br#"{"app_id":"a","timestamp":"2026-03-01T10:00:00Z","response_time_ms":1}"#;
+        let body = Layout::default().encode(line).batch;
+        let mut state = State {
+            producer: "p".into(),
+            sequence: 7,
+            split: Some(Split::new(&apps_of(&body).unwrap())),
+            pending: Some(Pending { body, is_batch: true }),
+            history: History::of(&directory.path().join("app.log")).unwrap(),
+            sample: Sample::default(),
+            tracks: Vec::new(),
+        };
+        for magic in [MAGIC_WITH_SPLIT, MAGIC] {
+            store.save(&state).unwrap();
+            let bytes = fs::read(&store.path).unwrap();
+            assert!(bytes.starts_with(magic));
+            assert_eq!(format!("{:?}", decode(&bytes).unwrap()), format!("{state:?}"));
+            state.split = None;
+        }
+    }
 }
