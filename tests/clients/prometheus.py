@@ -3,8 +3,8 @@
 
     tests/clients/prometheus.py [--port 27300]
 
-Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/guides/grafana.md and of the
-dashboard, with its variables filled in as Grafana does.
+Needs prometheus and promtool on the PATH, and the binary that HOURMARK_BINARY names. Also runs each query of docs/guides/grafana.md.
+grafana.py tests the Grafana dashboard.
 """
 import argparse
 import contextlib
@@ -219,26 +219,12 @@ def promtool(node: Server) -> None:
     run("promtool", "check", "metrics", given=node.send("/metrics?apps=10")[1].decode())
 
 
-def docs_and_dashboard(node: Server) -> None:
+def docs(node: Server) -> None:
     examples = [line for block in blocks("promql") for line in block.splitlines() if not line.startswith("#")]
     for query in examples:
         assert node.result("query_range", query=query, start=FIRST, end=NOW, step=600), query
-    dashboard = json.loads((DOCS / "grafana-dashboard.json").read_text())
-    variables = {variable["name"]: variable["query"] for variable in dashboard["templating"]["list"]}
-    metric, label = variables["app"].removeprefix("label_values(").removesuffix(")").split(", ")
-    assert set(APPS) < set(json.loads(node.send(f"/api/v1/label/{label}/values?match[]={metric}")[1])["data"])
-    slowest = variables["slowest"].removeprefix("query_result(").removesuffix(")")
-    targets = [{"expr": slowest, "instant": True}, *(target for panel in dashboard["panels"] for target in panel["targets"])]
-    values = {"${__range_s}": "86400", "$__range": "86400s", "$__interval": "1h", "$limit": variables["limit"],
-              "$slowest": r"(checkout|shop\\.c)"}
-    for apps in ".*", "checkout", "(checkout|shop-a)":
-        for target in targets:
-            query = target["expr"]
-            for name, value in (values | {"$app": apps}).items():
-                query = query.replace(name, value)
-            route = "query" if target["instant"] else "query_range"
-            assert node.result(route, query=query, time=NOW, start=FIRST, end=NOW + 7 * 24 * HOUR, step=HOUR), query
-    harness.say(f"{len(examples)} queries of the docs and {len(targets)} of the dashboard have answers")
+    assert set(APPS) < set(json.loads(node.send("/api/v1/label/app_id/values?match[]=hourmark_responses")[1])["data"])
+    harness.say(f"{len(examples)} queries of the docs have results")
 
 
 def steady_alert(node: Server) -> None:
@@ -292,7 +278,7 @@ def main() -> None:
             merged(node, events)
             promtool(node)
             steady_alert(node)
-            docs_and_dashboard(node)
+            docs(node)
             keys(node)
             scraped_alert(real)
 

@@ -1,0 +1,391 @@
+#!/usr/bin/env python3
+"""Replays the requests that Grafana sends for docs/grafana-dashboard.json, and compares every value with the events that were written.
+
+    tests/clients/grafana.py [--port 27350]
+
+Needs the binary that HOURMARK_BINARY names. Grafana itself does not run: the class Grafana follows the rules of its Prometheus data source
+(version 13.1) for variables, steps, alignment and headers. All times are fixed dates in the past, in milliseconds since the Unix epoch.
+"""
+
+import argparse
+import gzip
+import json
+import math
+import random
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import urllib.error
+import urllib.parse
+import urllib.request
+from collections import defaultdict
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "acceptance"))
+import harness
+
+DASHBOARD = json.loads((Path(harness.ROOT) / "docs/grafana-dashboard.json").read_text())
+
+SECOND = 1000
+MINUTE = 60 * SECOND
+HOUR = 60 * MINUTE
+DAY = 24 * HOUR
+WEEK = 7 * DAY
+UNITS = {"d": DAY, "h": HOUR, "m": MINUTE}
+
+TODAY = int(datetime(2025, 6, 26, tzinfo=UTC).timestamp()) * SECOND
+NOW = TODAY + 10 * HOUR + 20 * MINUTE + 30_123
+YESTERDAY = TODAY - DAY
+# 14:00 yesterday, the hour of the incident.
+INCIDENT = YESTERDAY + 14 * HOUR
+
+# Grafana rounds the time per point to a step: each pair is an exclusive upper bound and its step. Steps below a window never apply.
+STEPS = [
+    (17.5 * MINUTE, "15m"),
+    (25 * MINUTE, "20m"),
+    (45 * MINUTE, "30m"),
+    (1.5 * HOUR, "1h"),
+    (2.5 * HOUR, "2h"),
+    (4.5 * HOUR, "3h"),
+    (9 * HOUR, "6h"),
+    (DAY, "12h"),
+    (WEEK, "1d"),
+    (3 * WEEK, "7d"),
+]
+
+# Grafana forwards this header of the browser with the requests for variables.
+BROWSER_ENCODINGS = "gzip, deflate, br, zstd"
+
+# The default threshold of the dashboard in seconds, and the default accuracy of quantiles with a margin for rounding.
+THRESHOLD = 0.3
+ACCURACY = 0.0101
+
+# What the queries of each panel must show, in their order. A number is a quantile.
+PANELS: dict[tuple[str, str], list[str | float]] = {
+    ("stat", "Events"): ["count"],
+    ("stat", "Average"): ["average"],
+    ("stat", "Median"): [0.5],
+    ("stat", "p95"): [0.95],
+    ("stat", "p99"): [0.99],
+    ("stat", "Below $limit s"): ["below"],
+    ("timeseries", "Response times"): [0.5, 0.95, 0.99, 0.95],
+    ("timeseries", "p99 of the slowest apps"): [0.99],
+    ("timeseries", "Events"): ["count"],
+    ("timeseries", "Percentage of events below $limit s"): ["below"],
+    ("table", "Slowest apps"): ["count", "average", 0.5, 0.95, 0.99, "below"],
+}
+
+# The app of a series, or "" for all apps combined, and the time of a point, or None for the whole time range.
+Point = tuple[str, int | None]
+
+
+@dataclass(frozen=True)
+class Event:
+    app: str
+    time: int
+    response_time_ms: int
+
+
+@dataclass(frozen=True)
+class View:
+    """What the user has selected. No apps means All."""
+
+    name: str
+    start: int
+    end: int
+    apps: tuple[str, ...] = ()
+    window: str = "1h"
+    utc_offset: int = 0
+
+
+class Grafana:
+    """The dashboard, opened with one view. Creating it loads the variables."""
+
+    def __init__(self, url: str, view: View) -> None:
+        self.url = url
+        self.view = view
+        self.options: dict[str, list[str]] = {}
+        self.warnings: list[str] = []
+        self.encodings: set[str | None] = set()
+        length = round((view.end - view.start) / SECOND)
+        self.values = {"__from": str(view.start), "__to": str(view.end), "__range": f"{length}s", "__range_s": str(length)}
+        for variable in DASHBOARD["templating"]["list"]:
+            self.values[variable["name"]] = self.load_variable(variable)
+
+    def query(self, panel: Any, target: Any) -> dict[Point, float]:
+        if target["instant"]:
+            form = {"query": self.interpolate(target["expr"]), "time": self.view.end / SECOND}
+            result = self.request("query", form, "gzip")["result"]
+            return {(series["metric"].get("app_id", ""), None): float(series["value"][1]) for series in result}
+        times = self.times(panel)
+        query = self.interpolate(target["expr"].replace("$__interval", self.panel_step(panel)))
+        form = {"query": query, "start": times[0] // SECOND, "end": times[-1] // SECOND, "step": times.step // SECOND}
+        result = self.request("query_range", form, "gzip")["result"]
+        return {
+            (series["metric"].get("app_id", ""), round(time * SECOND)): float(value)
+            for series in result
+            for time, value in series["values"]
+        }
+
+    def times(self, panel: Any) -> range:
+        """The points of a chart. Both ends of the time range are rounded down to a step, in the user's time zone."""
+        step = duration(self.panel_step(panel))
+        first, last = (time - (time + self.view.utc_offset) % step for time in (self.view.start, self.view.end))
+        return range(first, last + 1, step)
+
+    def panel_step(self, panel: Any) -> str:
+        return self.step(panel["maxDataPoints"], self.interpolate(panel["interval"]))
+
+    def step(self, points: int, minimum: str) -> str:
+        rounded = next(step for bound, step in STEPS if (self.view.end - self.view.start) / points < bound)
+        return max(rounded, minimum, key=duration)
+
+    def interpolate(self, text: str) -> str:
+        return re.sub(r"\$(?:(\w+)|\{(\w+)\})", lambda name: self.values[name[1] or name[2]], text)
+
+    def load_variable(self, variable: Any) -> str:
+        """Returns the text that replaces the variable in queries."""
+        name = variable["name"]
+        if name == "window":
+            return self.view.window
+        if variable["type"] == "interval":
+            assert variable["auto"] and variable["current"]["value"] == f"$__auto_interval_{name}", variable
+            return self.step(variable["auto_count"], variable["auto_min"])
+        if variable["type"] != "query":
+            return str(variable["query"])
+        assert variable["refresh"] == 2, f"{name} must be reloaded when the time range changes"
+        options = self.options[name] = self.load_options(variable)
+        if not variable.get("multi"):
+            assert variable.get("skipUrlSync"), f"a value of {name} in a shared URL would override the computed value"
+            [value] = options
+            return value
+        if name == "app" and self.view.apps:
+            assert set(self.view.apps) <= set(options), options
+            return alternatives(list(self.view.apps))
+        return variable.get("allValue") or alternatives(options)
+
+    def load_options(self, variable: Any) -> list[str]:
+        function, _, arguments = self.interpolate(variable["query"]).removesuffix(")").partition("(")
+        if function == "label_values":
+            metric, label = arguments.split(", ")
+            start = self.view.start // MINUTE * 60
+            end = math.ceil(self.view.end / MINUTE) * 60
+            parameters = urllib.parse.urlencode({"limit": 40_000, "start": start, "end": end, "match[]": metric})
+            return list(self.request(f"label/{label}/values?{parameters}", None, BROWSER_ENCODINGS))
+        assert function == "query_result", variable
+        options = []
+        for series in self.request("query", {"query": arguments, "time": math.ceil(self.view.end / SECOND)}, BROWSER_ENCODINGS)["result"]:
+            labels = ",".join(f'{label}="{value}"' for label, value in series["metric"].items())
+            time, value = series["value"]
+            if found := re.search(variable["regex"].strip("/"), f"{{{labels}}} {value} {round(time * SECOND)}"):
+                options.append(found[1])
+        return options
+
+    def request(self, route: str, form: dict[str, Any] | None, encodings: str) -> Any:
+        body = urllib.parse.urlencode(form).encode() if form else None
+        request = urllib.request.Request(f"{self.url}/api/v1/{route}", body, {"Accept-Encoding": encodings})
+        try:
+            with urllib.request.urlopen(request, timeout=60) as response:
+                encoding = response.headers["Content-Encoding"]
+                content = response.read()
+        except urllib.error.HTTPError as error:
+            raise AssertionError(f"{route} {form}: {error.code} {error.read()!r}") from None
+        assert encoding in (None, "gzip"), f"Grafana cannot decode {encoding}: {route}"
+        self.encodings.add(encoding)
+        parsed = json.loads(gzip.decompress(content) if encoding else content)
+        self.warnings += parsed.get("warnings", [])
+        return parsed["data"]
+
+
+def alternatives(names: list[str]) -> str:
+    """Formats the values of a variable as Grafana does: as a regular expression inside a PromQL string."""
+    escaped = [re.sub(r"[][$^*{}+?.()|]", r"\\\\\g<0>", name.replace("\\", 4 * "\\")) for name in names]
+    return escaped[0] if len(escaped) == 1 else f"({'|'.join(escaped)})"
+
+
+def duration(text: str) -> int:
+    return int(text[:-1]) * UNITS[text[-1]]
+
+
+def iso(time: int) -> str:
+    return datetime.fromtimestamp(time / SECOND, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def history() -> list[Event]:
+    """Events with varying counts and response times, so that a result for other windows is a different result."""
+    draw = random.Random(1)
+    # Each quarter hour of the last 3 days and of the same days a week earlier, and some of the 100 days before now.
+    quarters = [time - shift for shift in (0, WEEK) for time in range(TODAY - 3 * DAY, NOW - 15 * MINUTE, 15 * MINUTE)]
+    quarters += range(TODAY - 100 * DAY, TODAY, 7 * HOUR + 15 * MINUTE)
+    # The share below the threshold is exact only if no response time is close to it.
+    response_times = [ms for ms in range(10, 900) if abs(ms / 1000 - THRESHOLD) > 0.02]
+    events = [
+        Event(draw.choice(["shop.eu (v2)", "C:\\shop ä"]), quarter + draw.choice([0, 7 * MINUTE, 15 * MINUTE - 1]), ms)
+        for quarter in quarters
+        for ms in draw.sample(response_times, draw.randint(1, 3))
+    ]
+    events += [Event("checkout", INCIDENT + 30 * MINUTE, 2000)] * 1000
+    events += [Event("checkout", INCIDENT + 90 * MINUTE, 50)] * 7
+    events += [Event("checkout", NOW - HOUR + MINUTE, 100)] * 200
+    events += [Event("checkout", NOW - SECOND, 100)] * 50
+    # 20 apps in each of the five hours around the incident. Later apps are slower, so each hour has its own ten slowest apps.
+    for number in range(100):
+        events.append(Event(f"background-job-{number:03}", INCIDENT - 2 * HOUR + number * 3 * MINUTE, round(1000 * 1.03**number)))
+    return events
+
+
+def bounds(statistic: str | float, events: list[Event]) -> tuple[float, float]:
+    """The lowest and the highest correct value."""
+    values = sorted(event.response_time_ms / 1000 for event in events)
+    if isinstance(statistic, float):
+        rank = statistic * (len(values) - 1)
+        return values[math.floor(rank)] * (1 - ACCURACY), values[math.ceil(rank)] * (1 + ACCURACY)
+    exact = {"count": len(values), "average": statistics.fmean(values), "below": statistics.fmean(value < THRESHOLD for value in values)}
+    return exact[statistic] - 1e-9, exact[statistic] + 1e-9
+
+
+def check_slowest(slowest: list[str], events: list[Event]) -> None:
+    p99 = {app: bounds(0.99, [event for event in events if event.app == app]) for app in {event.app for event in events}}
+    assert len(slowest) == min(10, len(p99)) and set(slowest) <= p99.keys(), f"wrong slowest apps: {slowest}"
+    slower = [app for app in p99 if app not in slowest and any(p99[app][0] > p99[listed][1] for listed in slowest)]
+    assert not slower, f"{slower} are slower than one of {slowest}"
+
+
+def by_step(events: list[Event], times: range, window: int, shift: int) -> list[tuple[int | None, Event]]:
+    """Pairs each event with the point of the step in which its window begins, after moving the event `shift` later."""
+    steps = [((event.time - event.time % window + shift - times.start) // times.step, event) for event in events]
+    return [(times[step], event) for step, event in steps if 0 <= step < len(times)]
+
+
+def check_view(url: str, view: View, all_events: list[Event], cluster_window: int) -> None:
+    """Every value of every panel is the statistic of the right events, and no point is missing."""
+    grafana = Grafana(url, view)
+    window = duration(view.window)
+    events = [event for event in all_events if event.app in view.apps or not view.apps]
+    touched = [event for event in events if view.start // window <= event.time // window <= (view.end - 1) // window]
+    assert {event.app for event in touched} <= set(grafana.options["app"]), grafana.options["app"]
+    slowest = grafana.options["slowest"]
+    check_slowest(slowest, touched)
+    assert [(panel["type"], panel["title"]) for panel in DASHBOARD["panels"]] == list(PANELS)
+    for panel in DASHBOARD["panels"]:
+        for target, statistic in zip(panel["targets"], PANELS[panel["type"], panel["title"]], strict=True):
+            placed: list[tuple[int | None, Event]] = [(None, event) for event in touched]
+            if panel["type"] == "timeseries":
+                shift = WEEK if "last week" in target["legendFormat"] else 0
+                placed = by_step(events, grafana.times(panel), cluster_window, shift)
+            expected: dict[Point, list[Event]] = defaultdict(list)
+            for time, event in placed:
+                if "slowest" not in panel["title"].lower():
+                    expected["", time].append(event)
+                elif event.app in slowest:
+                    expected[event.app, time].append(event)
+            shown = grafana.query(panel, target)
+            where = f"{panel['type']} {panel['title']!r}, query {target['refId']}"
+            assert shown.keys() == expected.keys(), f"{where}: missing or extra points {sorted(shown.keys() ^ expected.keys())[:5]}"
+            for point, value in shown.items():
+                low, high = bounds(statistic, expected[point])
+                assert low <= value <= high, f"{where}: {point} is {value}, expected {low} to {high}"
+    has_uneven_steps = any(grafana.times(panel).step % cluster_window for panel in DASHBOARD["panels"] if "interval" in panel)
+    assert all(has_uneven_steps and "different numbers of windows" in warning for warning in grafana.warnings), grafana.warnings
+
+
+def events_panel(url: str, view: View, kind: str) -> dict[int | None, float]:
+    [panel] = [panel for panel in DASHBOARD["panels"] if (panel["type"], panel["title"]) == (kind, "Events")]
+    return {time: value for (_, time), value in Grafana(url, view).query(panel, panel["targets"][0]).items()}
+
+
+def check_totals_cover_the_selected_time(url: str, window: str) -> None:
+    for view, count in [
+        (View("one hour", INCIDENT, INCIDENT + HOUR), 1000),
+        (View("zoomed", INCIDENT + 10 * MINUTE, INCIDENT + 65 * MINUTE), {"1h": 1007, "15m": 1000}[window]),
+        (View("last hour", NOW - HOUR, NOW), 250),
+    ]:
+        shown = events_panel(url, replace(view, apps=("checkout",), window=window), "stat")
+        assert shown == {None: count}, f"{view.name}: {shown}, expected {count}"
+
+
+def check_long_charts_show_the_incident_and_the_newest_events(url: str, window: str) -> None:
+    for days, expected in [
+        (30, {YESTERDAY + 12 * HOUR: 1000, YESTERDAY + 15 * HOUR: 7, TODAY + 9 * HOUR: 250}),
+        (90, {YESTERDAY + 12 * HOUR: 1007, TODAY: 250}),
+    ]:
+        shown = events_panel(url, View("long", NOW - days * DAY, NOW, ("checkout",), window), "timeseries")
+        assert shown == expected, f"{days} days: {shown}, expected {expected}"
+
+
+def check_points_add_up_to_the_events(url: str, window: str, events: list[Event]) -> None:
+    """With 15-minute windows, the step of this range is 20 minutes."""
+    view = View("3 days", TODAY - 3 * DAY, NOW, window=window)
+    total = sum(events_panel(url, view, "timeseries").values())
+    expected = sum(event.time >= view.start for event in events)
+    assert total == expected, f"the points add up to {total}, expected {expected}"
+
+
+def check_a_long_app_list_is_readable(url: str, events: list[Event]) -> None:
+    grafana = Grafana(url, View("90 days", NOW - 90 * DAY, NOW))
+    assert grafana.options["app"] == sorted({event.app for event in events}), grafana.options["app"]
+    assert "gzip" in grafana.encodings, "the list is too short to be compressed"
+
+
+def views(window: str) -> list[View]:
+    selections = [
+        View("14:00 to 15:00", INCIDENT, INCIDENT + HOUR),
+        View("14:10 to 15:05", INCIDENT + 10 * MINUTE + 417, INCIDENT + 65 * MINUTE + 982),
+        View("14:20 to 14:25", INCIDENT + 20 * MINUTE, INCIDENT + 25 * MINUTE),
+        View("yesterday", YESTERDAY, TODAY - 1),
+        View("last hour", NOW - HOUR, NOW),
+        View("last 24 hours, one app", NOW - DAY, NOW, apps=("shop.eu (v2)",)),
+        View("last 24 hours, two apps", NOW - DAY, NOW, apps=("checkout", "C:\\shop ä")),
+        View("last 24 hours in India", NOW - DAY, NOW, utc_offset=330 * MINUTE),
+        View("last 3 days", NOW - 3 * DAY, NOW),
+        View("last 30 days", NOW - 30 * DAY, NOW),
+        View("last 90 days", NOW - 90 * DAY, NOW),
+        View("last 5 years", NOW - 5 * 365 * DAY, NOW),
+        View("a day without events", TODAY - 200 * DAY, TODAY - 199 * DAY),
+    ]
+    return [replace(view, window=window) for view in selections]
+
+
+def write(url: str, events: list[Event]) -> None:
+    lines = [
+        json.dumps({"app_id": event.app, "timestamp": iso(event.time), "response_time_ms": event.response_time_ms}) for event in events
+    ]
+    request = urllib.request.Request(f"{url}/v1/events?strict=true", "\n".join(lines).encode(), {"Content-Type": "application/x-ndjson"})
+    urllib.request.urlopen(request, timeout=60).close()
+
+
+def check_cluster(url: str, window: str) -> None:
+    subprocess.run([harness.BINARY, "settings", "--window", window, "--server", url], check=True, stdout=subprocess.DEVNULL)
+    events = history()
+    write(url, events)
+    check_totals_cover_the_selected_time(url, window)
+    check_long_charts_show_the_incident_and_the_newest_events(url, window)
+    check_points_add_up_to_the_events(url, window, events)
+    check_a_long_app_list_is_readable(url, events)
+    # The dashboard opens with Window set to 1h, also on a cluster with 15-minute windows.
+    all_views = views(window) + ([] if window == "1h" else views("1h")[:5])
+    for view in all_views:
+        try:
+            check_view(url, view, events, duration(window))
+        except AssertionError as error:
+            error.add_note(f"in the view {view.name!r} with Window {view.window}, on a cluster with windows of {window}")
+            raise
+    harness.say(f"with windows of {window}, the Grafana dashboard shows the right values in {len(all_views)} views")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--port", type=int, default=27350, help="the first of four ports")
+    port = parser.parse_args().port
+    for window, node_port in ("1h", port), ("15m", port + 2):
+        with tempfile.TemporaryDirectory() as directory, harness.Cluster(1, node_port, directory, ["--founding-wait", "off"]) as cluster:
+            check_cluster(cluster.urls[0], window)
+
+
+if __name__ == "__main__":
+    main()
