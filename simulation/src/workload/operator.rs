@@ -79,7 +79,8 @@ async fn send_order(actor: &mut Actor, method: &str, path: &str) -> u16 {
         let host = actor.any_host();
         match actor.client.send(&host, method, path, &[], String::new()).await {
             // A removal that would leave no live majority succeeds once the other nodes are back.
-            Ok(answer) if matches!(answer.status, 200 | 404 | 409) && answer.body["code"] != "no_majority" => {
+            Ok(answer) if code(&answer.body) == "no_majority" => actor.back_off().await,
+            Ok(answer) if matches!(answer.status, 200 | 404 | 409) => {
                 mark_outcome(&actor.client, "order", || {
                     format!("{method} {path} {} {}", answer.status, code(&answer.body))
                 });
