@@ -86,17 +86,33 @@ async fn sweep(store: Store, rejections: RejectionCounts) {
 /// Returns the space of expired rollups to the file system if it is worth a copy: after each change of the retention, and then daily.
 async fn compact(store: Store, settings: CurrentSettings) {
     // The store checks by itself after a start.
-    let mut checked_revision = settings.expiry().map(|expiry| expiry.revision);
-    let mut checked_at = Instant::now();
+    let mut last = CompactionCheck { revision: settings.expiry().map(|expiry| expiry.revision), at: Instant::now() };
     loop {
         sleep(LOOK_INTERVAL).await;
-        let Some(revision) = settings.expiry().map(|expiry| expiry.revision) else { continue };
-        let is_due = checked_revision != Some(revision) || checked_at.elapsed() >= COMPACTION_CHECK_INTERVAL;
-        if is_due && store.partitions().iter().all(|state| state.is_swept(revision)) {
+        let Some(expiry) = settings.expiry() else { continue };
+        let is_swept = || store.partitions().iter().all(|state| state.is_swept(expiry.revision));
+        if last.renew_if_due(&expiry, Instant::now(), is_swept) {
             store.compact().await;
-            checked_revision = Some(revision);
-            checked_at = Instant::now();
         }
+    }
+}
+
+/// The last check of whether the store should be compacted.
+struct CompactionCheck {
+    /// The revision of the settings at that time; `None` if they had never been changed.
+    revision: Option<u64>,
+    at: Instant,
+}
+
+impl CompactionCheck {
+    /// Returns whether to check again now. A check waits for the sweep, because expired rows still take their space until then.
+    fn renew_if_due(&mut self, expiry: &Expiry, now: Instant, is_swept: impl FnOnce() -> bool) -> bool {
+        let is_outdated = self.revision != Some(expiry.revision) || now - self.at >= COMPACTION_CHECK_INTERVAL;
+        let is_due = is_outdated && is_swept();
+        if is_due {
+            *self = CompactionCheck { revision: Some(expiry.revision), at: now };
+        }
+        is_due
     }
 }
 
@@ -119,5 +135,28 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
         if let Err(error) = scrubbed.await.and(store.remove_asides().await) {
             tracing::warn!(%error, "cannot scrub erased data from this node's files; retrying later");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::Retention;
+
+    #[test]
+    fn the_store_is_compacted_after_a_retention_change_and_then_daily_but_not_after_each_expiry() {
+        let start = Instant::now();
+        let mut last = CompactionCheck { revision: Some(1), at: start };
+        let mut compacted = Vec::new();
+        // One more hour expires in each round. The retention changes in hour 30, and that sweep takes until hour 32.
+        for hour in 0..72 {
+            let retention = Retention([(String::new(), Some(1))].into());
+            let expiry = Expiry { revision: if hour < 30 { 1 } else { 2 }, retention, now: Hour(hour) };
+            let now = start + Duration::from_hours(u64::from(hour));
+            if last.renew_if_due(&expiry, now, || !(30..32).contains(&hour)) {
+                compacted.push(hour);
+            }
+        }
+        assert_eq!(compacted, [24, 32, 56]);
     }
 }
