@@ -158,3 +158,53 @@ impl Opening {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::{Algorithm, Authority, HANDSHAKE, Pem, Purpose};
+    use cluster_base::environment::{Clock, WallClock};
+    use std::pin::pin;
+    use tokio::io::AsyncWriteExt as _;
+
+    const NOW: Duration = Duration::from_secs(1_800_000_000);
+    const HOUR: Duration = Duration::from_hours(1);
+
+    struct Now;
+
+    impl Clock for Now {
+        fn since_epoch(&self) -> Duration {
+            NOW
+        }
+    }
+
+    fn tls() -> Tls {
+        let (authority, ca) = Authority::create(Algorithm::EcdsaP256, NOW - HOUR..NOW + HOUR).unwrap();
+        let own = authority.for_node("one", &[], NOW - HOUR..NOW + HOUR).unwrap();
+        let key = own.key.reveal().into();
+        let pem =
+            Pem { certificate: own.certificate.clone().into(), key, authority: Some(ca.certificate.clone().into()) };
+        Tls::new(Purpose::Nodes, &pem, &WallClock::new(Now)).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_handshake_is_evicted_only_when_the_port_is_full() {
+        let (_stop, stopped) = watch::channel(false);
+        let places = Arc::new(Semaphore::new(1));
+        let opening = Opening { tls: Some(tls()), handshake_timeout: HOUR, write_stall_timeout: HOUR, places, stopped };
+        for sent in [Vec::new(), vec![HANDSHAKE]] {
+            let (mut peer, stream) = tokio::io::duplex(64);
+            peer.write_all(&sent).await.unwrap();
+            let mut slow = pin!(opening.open(Box::new(stream)));
+            assert!(timeout(10 * HANDSHAKE_TIMEOUT_WHEN_FULL, &mut slow).await.is_err(), "the port has room");
+
+            let _last_place = opening.places.try_acquire().unwrap();
+            let evicted = timeout(2 * HANDSHAKE_TIMEOUT_WHEN_FULL, slow).await.unwrap();
+            assert!(evicted.is_err_and(|error| error.to_string().contains("the port is full")));
+
+            let (_peer, stream) = tokio::io::duplex(64);
+            let new = timeout(HANDSHAKE_TIMEOUT_WHEN_FULL / 2, opening.open(Box::new(stream)));
+            assert!(new.await.is_err(), "a new handshake gets time to finish");
+        }
+    }
+}
