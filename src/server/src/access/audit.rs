@@ -5,8 +5,8 @@ use super::rules::Requirement;
 use crate::http::{Peer, Problem, read_parameters};
 use axum::Json;
 use axum::extract::{FromRequestParts, Request, State};
-use axum::http::Uri;
 use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use cluster::environment::lock;
 use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, SecretHash};
@@ -95,18 +95,27 @@ impl Audit {
 
     pub(super) async fn close(self, response: Response) -> Response {
         let Some(entry) = self.0 else { return response };
-        let ((stage, record), status) = (lock(&entry.draft).clone(), response.status());
-        if matches!(stage, Stage::Begun | Stage::Abandoned) || (stage == Stage::Unmentioned && status.is_success()) {
-            let outcome = match status.as_u16() {
-                ..400 => "done".to_owned(),
-                400..500 => format!("refused: {status}"),
-                _ if stage == Stage::Abandoned => format!("refused: {status}"),
-                _ => format!("not known: {status}"),
-            };
+        let (stage, record) = lock(&entry.draft).clone();
+        let outcome = stage.outcome(response.status());
+        if outcome.is_some() {
             // The change is made, so its answer must not turn into a failure.
-            let _ = entry.store(AuditRecord { outcome: Some(outcome), ..record }, OUTCOME_TIMEOUT).await;
+            let _ = entry.store(AuditRecord { outcome, ..record }, OUTCOME_TIMEOUT).await;
         }
         response
+    }
+}
+
+impl Stage {
+    /// The outcome to record for a request that ends at this stage with `status`; `None` if the request gets no record.
+    fn outcome(self, status: StatusCode) -> Option<String> {
+        let is_recorded =
+            matches!(self, Stage::Begun | Stage::Abandoned) || (self == Stage::Unmentioned && status.is_success());
+        is_recorded.then(|| match status.as_u16() {
+            ..400 => "done".to_owned(),
+            400..500 => format!("refused: {status}"),
+            _ if self == Stage::Abandoned => format!("refused: {status}"),
+            _ => format!("not known: {status}"),
+        })
     }
 }
 
@@ -159,4 +168,21 @@ pub(super) async fn read_audit(State(gate): State<KeyGate>, uri: Uri) -> Result<
         AuditEntry { time: written(at_ms), who, from, node: node.0, what, outcome }
     });
     Ok(Json(AuditResponse { records: records.collect() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_503_is_recorded_as_refused_only_if_the_change_never_began() {
+        for (stage, expected) in [
+            (Stage::Abandoned, Some("refused: 503 Service Unavailable")),
+            (Stage::Begun, Some("not known: 503 Service Unavailable")),
+            (Stage::DryRun, None),
+            (Stage::Unmentioned, None),
+        ] {
+            assert_eq!(stage.outcome(StatusCode::SERVICE_UNAVAILABLE).as_deref(), expected, "{stage:?}");
+        }
+    }
 }

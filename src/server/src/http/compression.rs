@@ -95,6 +95,46 @@ pub async fn compress(response: Response<Body>, encoding: Encoding, workers: &Wo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cluster::SecretHash;
+    use cluster::environment::{Tasks, ThreadPool};
+    use futures::future::join_all;
+    use hourmark_auth::key::Key;
+    use hourmark_auth::quota::Quota;
+    use hourmark_auth::{Account, Scope};
+    use hourmark_metrics::{Overload, Resource};
+    use std::time::Duration;
+    use tokio::time::timeout;
+
+    /// A response to a request with this key, too large to be compressed without a worker.
+    fn large_response(key_name: &str) -> Response<Body> {
+        let hash = SecretHash::of(b"");
+        let key = Key {
+            hash,
+            rights: [].into(),
+            apps: Scope::all(),
+            created_ms: 0,
+            expires_ms: None,
+            quota: Quota::default(),
+        };
+        let request = Arc::new(Account::new(key_name, key)).begin_request(1).unwrap();
+        let mut response = Response::new(Body::from(vec![b'x'; INLINE_BYTES_MAX + 1]));
+        response.extensions_mut().insert(Arc::new(request));
+        response
+    }
+
+    /// Paused time stands still while a worker runs, so only a wait for a worker reaches a timeout.
+    #[tokio::test(start_paused = true)]
+    async fn one_key_cannot_take_all_compression_workers() {
+        const WAIT: Duration = Duration::from_secs(1);
+        let tasks = Tasks::new(Arc::new(ThreadPool::default()));
+        let workers = Workers::new(&tasks, Resource::QueryCpu, &Overload::default());
+        let compressed = |key_name: &str| timeout(WAIT, compress(large_response(key_name), Encoding::Gzip, &workers));
+        let busy = join_all((0..tasks.cores().unwrap()).map(|_| workers.acquire(Some("greedy")))).await;
+        assert!(compressed("greedy").await.is_err(), "the key has used up its share");
+        assert_eq!(compressed("other").await.unwrap().headers()[header::CONTENT_ENCODING], "gzip");
+        drop(busy);
+        assert!(compressed("greedy").await.is_ok());
+    }
 
     #[test]
     fn zstd_is_used_only_if_the_client_prefers_it() {

@@ -1,6 +1,7 @@
 //! Connections of well-behaved and of bad clients.
 
 use super::*;
+use crate::access::KeyGate;
 use crate::http::Shortcut;
 use async_trait::async_trait;
 use axum::Router;
@@ -9,9 +10,10 @@ use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use cluster::environment::{Clock, Network, Stream, SystemDisk, SystemEntropy, Tasks, ThreadPool, WallClock};
+use cluster::{KeySource, Secret};
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
-use hourmark_metrics::Resource;
+use hourmark_metrics::{AccessMetrics, Resource};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{Mutex, mpsc};
 
@@ -91,6 +93,10 @@ struct Site {
 
 impl Site {
     async fn start(limits: Limits) -> Site {
+        Site::start_behind(limits, |_| Open).await
+    }
+
+    async fn start_behind<G: Gate>(limits: Limits, gate: impl FnOnce(&Environment) -> G) -> Site {
         let (connect, ends) = mpsc::channel(16);
         let environment = Environment {
             network: Arc::new(Pipes { ends: std::sync::Mutex::new(Some(ends)) }),
@@ -122,7 +128,7 @@ impl Site {
         let metrics = HttpMetrics::default();
         let server = server.reporting_to(metrics.clone());
         assert_eq!(server.address(), "pipe:1");
-        let guard = Guard { tls: None, origins: Origins::default(), gate: Arc::new(Open) };
+        let guard = Guard { tls: None, origins: Origins::default(), gate: Arc::new(gate(&environment)) };
         let server = server.serve(Routes::new(router, vec![Arc::new(Short)]), limits, guard);
         Site { connect, server, environment, metrics }
     }
@@ -422,6 +428,47 @@ async fn an_answer_is_held_until_it_is_read_or_its_client_is_cut_off() {
         tokio::time::sleep(Limits::default().write_stall_timeout).await;
         assert_eq!(Arc::strong_count(&page), holders, "read: {is_read}");
     }
+}
+
+struct NoStoredKeys;
+
+impl KeySource for NoStoredKeys {
+    fn revision(&self) -> u64 {
+        0
+    }
+
+    fn keys(&self) -> (u64, bytes::Bytes) {
+        (0, bytes::Bytes::new())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_response_counts_toward_the_requests_in_progress_of_its_key() {
+    const PAGE_BYTES: usize = 256 << 10;
+    let gate = |environment: &Environment| {
+        let gate = KeyGate::new(environment, Some(&Secret::new("secret")), false, AccessMetrics::default());
+        gate.follow(Arc::new(NoStoredKeys));
+        gate.limit_requests_per_key(1);
+        gate
+    };
+    let site = Site::start_behind(Limits::default(), gate).await;
+    let page = || ready(vec![b'x'; PAGE_BYTES]);
+    let stream = || ready(Body::from_stream(futures::stream::repeat(Ok::<_, Infallible>(vec![b'x'; PAGE_BYTES]))));
+    site.server.switch(Router::new().route("/page", get(page)).route("/stream", get(stream)).into());
+    let with_key = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer secret\r\n\r\n");
+
+    let mut unread = site.begin(&with_key("/page")).await;
+    assert!(read_until(&mut unread, "\r\n\r\n").await.starts_with("HTTP/1.1 200"));
+    assert!(read_until(&mut site.begin(&with_key("/page")).await, "\r\n").await.starts_with("HTTP/1.1 429"));
+    unread.read_exact(&mut vec![0; PAGE_BYTES]).await.unwrap();
+
+    let mut unread = site.begin(&with_key("/stream")).await;
+    assert!(read_until(&mut unread, "\r\n").await.starts_with("HTTP/1.1 200"), "the page has been read");
+    assert!(read_until(&mut site.begin(&with_key("/page")).await, "\r\n").await.starts_with("HTTP/1.1 429"));
+    drop(unread);
+    // Time is paused: this returns once the server has noticed that the client is gone.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    assert!(read_until(&mut site.begin(&with_key("/page")).await, "\r\n").await.starts_with("HTTP/1.1 200"));
 }
 
 #[tokio::test(start_paused = true)]
