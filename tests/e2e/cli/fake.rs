@@ -2,10 +2,10 @@
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::{Query, State};
+use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use cluster::environment::{Tasks, ThreadPool};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -30,6 +30,7 @@ struct Memory {
     refuse_with: u16,
     /// Addresses of the cluster's nodes; the first is this one.
     addresses: Vec<String>,
+    removed_nodes: Vec<u64>,
 }
 
 type Shared = State<Arc<Mutex<Memory>>>;
@@ -47,6 +48,7 @@ impl Fake {
             .route("/v1/summary", get(summary))
             .route("/v1/export", get(broken_export))
             .route("/v1/cluster", get(cluster_view))
+            .route("/v1/nodes/{id}", delete(remove_node))
             .route(
                 "/v1/digest",
                 get(async || {
@@ -84,6 +86,11 @@ impl Fake {
     /// Adds a node with this address to the cluster.
     pub fn add_node(&self, address: &str) {
         self.state.lock().unwrap().addresses.push(address.to_owned());
+    }
+
+    /// Returns the nodes whose removal was requested, and forgets them.
+    pub fn take_removed_nodes(&self) -> Vec<u64> {
+        std::mem::take(&mut self.state.lock().unwrap().removed_nodes)
     }
 
     /// Returns how many events were counted, and forgets them.
@@ -187,6 +194,11 @@ async fn broken_export() -> Response {
     let parts = std::iter::repeat_n("a,1\r\n".repeat(100_000), 4).map(Ok).chain([Err("a leader is gone")]);
     let range = json!({"from": "2026-11-22T00:00:00Z", "to": "2026-11-23T00:00:00Z"}).to_string();
     ([("hourmark-range", range)], Body::from_stream(futures::stream::iter(parts))).into_response()
+}
+
+async fn remove_node(State(state): Shared, Path(id): Path<u64>) -> String {
+    state.lock().unwrap().removed_nodes.push(id);
+    json!({"id": id, "standing": "left"}).to_string()
 }
 
 async fn cluster_view(State(state): Shared) -> String {

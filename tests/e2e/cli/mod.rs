@@ -3,6 +3,7 @@
 
 mod fake;
 mod help;
+mod nodes;
 mod query;
 mod send;
 mod status;
