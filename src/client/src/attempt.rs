@@ -69,9 +69,9 @@ struct Forbidden {
     scope: Vec<String>,
 }
 
-/// Makes one attempt at the server that messages call `base`. An error in `final_codes` ends the retries, whatever its status.
-pub async fn attempt(base: &str, request: RequestBuilder, final_codes: &[&str]) -> Result<Reply, Failed> {
-    read(base, request.send().await.map_err(|error| broken(&error))?, final_codes).await
+/// Makes one attempt at the server that messages call `base`.
+pub async fn attempt(base: &str, request: RequestBuilder) -> Result<Reply, Failed> {
+    read(base, request.send().await.map_err(|error| broken(&error))?).await
 }
 
 /// Like [`attempt`], but leaves the body of a success unread. `limit` is for all but that.
@@ -82,7 +82,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
             status @ StatusCode::OK => {
                 Ok(Reply { server: base.to_owned(), status, body: Bytes::new(), unread: Some(Box::new(response)) })
             }
-            _ => read(base, response, &[]).await,
+            _ => read(base, response).await,
         }
     };
     let cause = Cause::Timeout { was_connected: true };
@@ -90,7 +90,7 @@ pub async fn attempt_download(base: &str, request: RequestBuilder, limit: Durati
     tokio::time::timeout(limit, begin).await.map_err(late)?
 }
 
-async fn read(base: &str, mut response: Response, final_codes: &[&str]) -> Result<Reply, Failed> {
+async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
     let (status, pause) = (response.status(), retry_after(&response));
     if let Some(target) = response.headers().get(header::LOCATION).filter(|_| status.is_redirection()) {
         let target = String::from_utf8_lossy(target.as_bytes());
@@ -112,7 +112,8 @@ async fn read(base: &str, mut response: Response, final_codes: &[&str]) -> Resul
         return Ok(reply);
     }
     Err(match reply.problem() {
-        Some(problem) if final_codes.contains(&problem.code.as_str()) => return Ok(reply),
+        // Only an operator can make room for more apps, so a retry would just delay the message that says so.
+        Some(problem) if problem.code == "too_many_apps" => return Ok(reply),
         Some(ErrorResponse { status, code, detail, .. }) => {
             Failed { why: format!("{status} {code}: {detail}"), pause, cause: Cause::Passing }
         }

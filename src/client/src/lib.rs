@@ -146,8 +146,6 @@ enum Kind {
     Question,
     /// It may have been carried out although a proxy says that it failed, so it is worth more attempts.
     Change,
-    /// A change with events, whose sender can leave out new apps instead of waiting until the cluster has room for them.
-    Offer,
     /// A question whose answer may be of any size, and is read by the caller.
     Download,
 }
@@ -272,22 +270,12 @@ impl Client {
     /// `give_up`: called before and after each attempt, returns when to stop trying; this may change. The first server
     /// depends on the sequence, so that parallel requests are spread over all.
     pub async fn send(&self, events: &Events<'_>, give_up: impl Fn() -> Instant) -> Result<Receipt, Error> {
-        self.post_events(Kind::Change, events, give_up).await?.map_err(|rejection| Error::Refused(rejection.response))
+        self.offer(events, give_up).await?.map_err(|rejection| Error::Refused(rejection.response))
     }
 
-    /// Like [`Client::send`], for a sender that can leave out some apps and send the rest. Returns a rejection as the inner error,
-    /// and does not retry after `too_many_apps`.
+    /// Like [`Client::send`], for a sender that can leave out some apps and send the rest. Returns a rejection as the inner error.
     pub async fn offer(
         &self,
-        events: &Events<'_>,
-        give_up: impl Fn() -> Instant,
-    ) -> Result<Result<Receipt, Rejection>, Error> {
-        self.post_events(Kind::Offer, events, give_up).await
-    }
-
-    async fn post_events(
-        &self,
-        kind: Kind,
         events: &Events<'_>,
         give_up: impl Fn() -> Instant,
     ) -> Result<Result<Receipt, Rejection>, Error> {
@@ -304,7 +292,7 @@ impl Client {
             }
         };
         let first = usize::try_from(events.sequence % self.servers.count() as u64).expect("below a usize");
-        let reply = self.try_servers(kind, first, events.body.len(), build, give_up).await?;
+        let reply = self.try_servers(Kind::Change, first, events.body.len(), build, give_up).await?;
         match reply.status {
             // If no line of a body is an event, the status is 400, but the body is still a receipt.
             StatusCode::OK => reply.json().map(Ok),
@@ -327,8 +315,6 @@ impl Client {
         let mut was_reached = false;
         let mut attempt_max = self.attempt_timeout;
         let mut hopeless = BTreeSet::new();
-        let is_change = matches!(kind, Kind::Change | Kind::Offer);
-        let final_codes: &[&str] = if kind == Kind::Offer { &["too_many_apps"] } else { &[] };
         loop {
             // A skipped server is used all the same when only the time for the last attempt is left.
             let (server, usable_at) = self.servers.choose(first);
@@ -347,7 +333,7 @@ impl Client {
             let attempted = match kind {
                 // A node may have to read all apps once before it begins, and a second attempt would begin anew.
                 Kind::Download => attempt_download(base, request, time_left + GRACE).await,
-                _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max)), final_codes).await,
+                _ => attempt(base, request.timeout((time_left + GRACE).min(attempt_max))).await,
             };
             match attempted {
                 Ok(reply) => {
@@ -361,7 +347,7 @@ impl Client {
                     self.servers.failed(server, failed.pause);
                     was_reached |= failed.cause.was_reached();
                     let is_timeout = matches!(failed.cause, Cause::Timeout { .. });
-                    if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && !is_change) {
+                    if failed.cause == Cause::Lasting || (failed.cause == Cause::Proxy && kind != Kind::Change) {
                         hopeless.insert(server);
                     }
                     if hopeless.len() == self.servers.count() {

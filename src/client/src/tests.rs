@@ -160,6 +160,15 @@ async fn a_refusal_is_typed_and_not_repeated() {
 }
 
 #[tokio::test]
+async fn the_limit_of_apps_is_reported_with_the_servers_message() {
+    let handler = post(async || problem_after(429, "too_many_apps", 60));
+    let server = serve(Router::new().route("/v1/events", handler)).await;
+    let error = Client::new(&[server]).unwrap().send(&events("{}\n"), soon).await.unwrap_err();
+    assert!(matches!(error, Error::Refused(_)), "{error}");
+    assert!(error.to_string().ends_with("returned 429 too_many_apps: because"), "{error}");
+}
+
+#[tokio::test]
 async fn events_are_sent_again_unchanged_until_they_are_answered() {
     let seen = Arc::new(std::sync::Mutex::new(Vec::new()));
     let record = seen.clone();
