@@ -166,7 +166,7 @@ fn a_node_is_drained_and_removed_and_nothing_is_lost() {
     };
     let (code, message) = told("remove");
     assert!(code == Some(1) && message.contains("drain it first"), "{message}");
-    assert!(message.contains("n3 (3)"), "{message}");
+    assert!(message.contains("n3 (node 3)"), "{message}");
     let (code, message) = told("drain");
     assert!(code == Some(0) && message.contains("n3 is drained"), "{message}");
     // A drained node still takes events and answers questions.

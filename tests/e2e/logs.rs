@@ -44,7 +44,7 @@ fn clean_starts_and_stops_log_no_warnings() {
     let mut cluster = three();
     assert!(cluster.nodes[0].signal("TERM").success());
     eventually("a note about the stopped node", || {
-        cluster.nodes[1].told().contains("not connected to a node; retrying node=n1 (1)").then_some(())
+        cluster.nodes[1].told().contains("not connected to a node; retrying node=n1 (node 1)").then_some(())
     });
     cluster.nodes[0].start();
     cluster.wait_whole(3);
@@ -56,7 +56,7 @@ fn clean_starts_and_stops_log_no_warnings() {
 
     let log: String = cluster.nodes.iter().map(Node::told).collect();
     assert_clean(&log);
-    assert!(log.contains("adding n3 (3) as a learner group=partition 0"), "{log}");
+    assert!(log.contains("adding n3 (node 3) as a learner group=partition 0"), "{log}");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_node_that_stays_unreachable_is_named_in_a_warning() {
     let is_about_it = |line: &str| {
         is_warning(line)
             && line.contains("has been unreachable for")
-            && line.contains("node=n3 (3)")
+            && line.contains("node=n3 (node 3)")
             && line.contains("do not count toward a majority")
     };
     eventually("the warning", || cluster.nodes[0].told()[before..].lines().any(is_about_it).then_some(()));

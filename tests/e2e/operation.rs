@@ -148,7 +148,7 @@ fn a_dead_node_is_visible_and_no_live_node_can_be_removed_in_its_place() {
     let is_decided = |(code, _): &(i32, String)| *code != 4;
     let (code, message) = eventually("a decision", || Some(run(first, "remove n2 --force --yes")).filter(is_decided));
     assert_eq!(code, 1, "{message}");
-    for part in ["409 no_majority", "removing n2 (2)", "n3 (3)", "Nothing was changed"] {
+    for part in ["409 no_majority", "removing n2 (node 2)", "n3 (node 3)", "Nothing was changed"] {
         assert!(message.contains(part), "{part}: {message}");
     }
     for (node, sequence) in cluster.nodes[..2].iter().zip(1..) {

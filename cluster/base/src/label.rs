@@ -5,7 +5,7 @@
 use crate::{GroupId, NodeId};
 use std::fmt;
 
-/// Displays a node as `node-2 (3)`, or as `node 3` if its name is unknown.
+/// Displays a node as `node-2 (node 3)`, or as `node 3` if its name is unknown.
 #[derive(Debug, Clone)]
 pub struct NodeLabel {
     /// The node's number.
@@ -22,7 +22,7 @@ impl fmt::Display for NodeLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {
             // Each node chooses its own name, which must not break a log line.
-            Some(name) => write!(f, "{} ({})", name.replace(char::is_control, " "), self.id),
+            Some(name) => write!(f, "{} (node {})", name.replace(char::is_control, " "), self.id),
             None => write!(f, "node {}", self.id),
         }
     }
@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn a_node_is_shown_by_name_and_number_on_one_line() {
         let shown = |name: Option<&str>| NodeLabel { id: NodeId(3), name: name.map(str::to_owned) }.to_string();
-        assert_eq!([Some("node-2"), Some("a\nb"), None].map(shown), ["node-2 (3)", "a b (3)", "node 3"]);
+        assert_eq!([Some("node-2"), Some("a\nb"), None].map(shown), ["node-2 (node 3)", "a b (node 3)", "node 3"]);
     }
 
     #[test]

@@ -204,7 +204,7 @@ fn a_clone_of_a_running_node_stops() {
     let clone = Place::new(&[&places[0]]);
     copy(places[2].path(), clone.path());
     let refusal = refusal(&clone);
-    assert!(refusal.contains(&format!("rejected this process as node at {} (3)", places[2].address)), "{refusal}");
+    assert!(refusal.contains(&format!("rejected this process as node at {} (node 3)", places[2].address)), "{refusal}");
     assert!(refusal.contains("leave the running cluster as it is"), "{refusal}");
     nodes[2].append(0, 2).unwrap();
     agree(&nodes.iter().collect::<Vec<_>>());
