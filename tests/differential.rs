@@ -10,7 +10,7 @@
 use cluster::PartitionId;
 use hourmark::domain::{EventTime, SLOTS, TimeLimits};
 use hourmark::format::BatchBuilder;
-use hourmark::ingest::ndjson::exact_line;
+use hourmark::ingest::ndjson::exact_record;
 use hourmark::ingest::{Format, Reason, Request};
 
 const LINES_DEFAULT: u64 = 300_000;
@@ -49,6 +49,8 @@ struct Form {
     extra: &'static str,
     end: &'static str,
     has_time_numbers: bool,
+    /// The optional fields, each with the position at which it is inserted.
+    optional: Vec<(&'static str, usize)>,
 }
 
 fn form(random: &mut Random) -> Form {
@@ -71,7 +73,23 @@ fn form(random: &mut Random) -> Form {
         extra: EXTRAS[random.below(EXTRAS.len())],
         end: random.pick(&["\n", "\n", "\r\n", " \n"]),
         has_time_numbers: random.one_in(4),
+        optional: (0..random.below(2) * random.below(6))
+            .map(|count| (random.pick(&["route", "method", "status", "error"]), random.below(4 + count)))
+            .collect(),
     }
+}
+
+fn optional_value(random: &mut Random, name: &str) -> String {
+    let values: &[&str] = match name {
+        _ if random.one_in(12) => {
+            &["null", "true", "-1", "5e2", "200.5", "[500]", "{}", "\"\"", "\"\\/a\"", "\"\\ud800\"", "\"\u{7f}\""]
+        }
+        "route" => &["\"/cart\"", "\"/cart/7?a=b\"", "\"/\u{fc}ber\"", "\"https://shop.example/\""],
+        "method" => &["\"GET\"", "\"post\""],
+        "status" => &["200", "404", "503", "500.0", "\"502\"", "1006"],
+        _ => &["false", "false", "true", "\"false\"", "\"timeout\""],
+    };
+    random.pick(values).to_owned()
 }
 
 fn app_id(random: &mut Random) -> String {
@@ -149,7 +167,10 @@ fn line(random: &mut Random, form: &Form) -> Vec<u8> {
         field("timestamp", timestamp(random, is_number)),
         field("response_time_ms", response_time(random)),
     ];
-    let fields: Vec<&str> = form.order.iter().map(|place| fields[*place].as_str()).collect();
+    let mut fields: Vec<String> = form.order.iter().map(|place| fields[*place].clone()).collect();
+    for (name, place) in &form.optional {
+        fields.insert(*place, field(name, optional_value(random, name)));
+    }
     format!("{{{}{}}}{}", form.extra, fields.join(&format!(",{}", form.behind_comma)), form.end).into_bytes()
 }
 
@@ -192,9 +213,9 @@ fn exact(body: &[u8], limits: &TimeLimits) -> (Vec<u8>, Vec<(u64, Reason)>) {
     let (mut builder, mut refused) = (BatchBuilder::default(), Vec::new());
     let body = body.strip_suffix(b"\n").unwrap_or(body);
     for (number, line) in (1..).zip(body.split(|byte| *byte == b'\n')) {
-        match exact_line(line, limits) {
+        match exact_record(line, limits, None) {
             Ok(None) => {}
-            Ok(Some(event)) => builder.add(&event.app_id, event.time, event.response_time),
+            Ok(Some(record)) => builder.add_event(&record.event(number)),
             Err(reason) => refused.push((number, reason)),
         }
     }

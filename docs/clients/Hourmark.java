@@ -12,7 +12,10 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
-/** A thread-safe Hourmark client for Java 17. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines. */
+/**
+ * A thread-safe Hourmark client for Java 17. As a program: java Hourmark.java STATE_FILE URL..., reading `app time_ms value_ms` lines.
+ * A line can end with optional fields, each as a tab and `name=value`.
+ */
 public final class Hourmark implements Closeable, Flushable {
     /** A response that rejects some or all lines of the request body. Rejected lines are not retried. */
     public record Refusal(int status, String answer, String body) {}
@@ -49,15 +52,27 @@ public final class Hourmark implements Closeable, Flushable {
     }
 
     /** Rejects NaN and infinity. An IOException means that a flush failed. The event is kept, so do not record it again. */
-    public synchronized void record(String app, Instant time, double ms) throws IOException {
+    public void record(String app, Instant time, double ms) throws IOException {
+        record(app, time, ms, Map.of());
+    }
+
+    /** Records an event with optional fields: "method", "route", "status", and "error" (a Boolean or an error text). */
+    public synchronized void record(String app, Instant time, double ms, Map<String, ?> fields) throws IOException {
         if (!Double.isFinite(ms)) throw new IllegalArgumentException("expected a finite value, got " + ms);
-        var line = new StringBuilder("{\"app_id\":\"");
-        for (char c : app.toCharArray()) {
-            if (c < ' ' || c > '~' || c == '"' || c == '\\') line.append("\\u").append(HexFormat.of().toHexDigits(c));
-            else line.append(c);
-        }
-        lines.add(line + "\",\"timestamp\":" + time.toEpochMilli() + ",\"response_time_ms\":" + ms + "}\n");
+        var line = new StringBuilder("{\"app_id\":" + json(app) + ",\"timestamp\":" + time.toEpochMilli() + ",\"response_time_ms\":" + ms);
+        fields.forEach((name, value) -> line.append(',').append(json(name)).append(':').append(json(value)));
+        lines.add(line + "}\n");
         if (lines.size() >= BATCH_EVENTS) flush();
+    }
+
+    private static String json(Object value) {
+        if (value == null || value instanceof Boolean || value instanceof Integer) return String.valueOf(value);
+        var text = new StringBuilder("\"");
+        for (char c : value.toString().toCharArray()) {
+            if (c < ' ' || c > '~' || c == '"' || c == '\\') text.append("\\u").append(HexFormat.of().toHexDigits(c));
+            else text.append(c);
+        }
+        return text + "\"";
     }
 
     /** Sends all recorded events. After an IOException, the unsent events are kept for the next flush. */
@@ -157,10 +172,16 @@ public final class Hourmark implements Closeable, Flushable {
         try (var client = new Hourmark(List.of(args).subList(1, args.length), Path.of(args[0]), onRefused, retryFor)) {
             for (String line; (line = input.readLine()) != null; ) {
                 try {
-                    var fields = format.matcher(line);
+                    var parts = line.split("\t", -1);
+                    var optional = new HashMap<String, String>();
+                    for (int i = 1; i < parts.length; i++) {
+                        var pair = parts[i].split("=", 2);
+                        optional.put(pair[0], pair.length > 1 ? pair[1] : "");
+                    }
+                    var fields = format.matcher(parts[0]);
                     if (!fields.matches()) throw new IllegalArgumentException("expected `app time_ms value_ms`");
                     var time = Instant.ofEpochMilli(Long.parseLong(fields.group(2)));
-                    client.record(fields.group(1), time, Double.parseDouble(fields.group(3)));
+                    client.record(fields.group(1), time, Double.parseDouble(fields.group(3)), optional);
                 } catch (IllegalArgumentException e) {
                     fail.accept("line " + input.getLineNumber() + ": " + e.getMessage());
                 } catch (IOException e) {

@@ -1,4 +1,5 @@
 // A Hourmark client for Go 1.20+. As a program: go run hourmark.go STATE_FILE URL... < lines of `app time_ms value_ms`.
+// A line can end with optional fields, each as a tab and `name=value`.
 // To use it as a package, change the package name and remove main.
 package main
 
@@ -50,7 +51,19 @@ type Client struct {
 
 // Record adds an event, and flushes if the batch is full. It rejects NaN and infinity.
 func (c *Client) Record(app string, at time.Time, ms float64) error {
-	line, err := json.Marshal(map[string]any{"app_id": app, "timestamp": at.UnixMilli(), "response_time_ms": ms})
+	return c.RecordWith(app, at, ms, nil)
+}
+
+// RecordWith is Record with optional fields: "method", "route", "status", and "error" (a bool or an error text).
+func (c *Client) RecordWith(app string, at time.Time, ms float64, fields map[string]any) error {
+	event := map[string]any{"app_id": app, "timestamp": at.UnixMilli(), "response_time_ms": ms}
+	for name, value := range fields {
+		if err, ok := value.(error); ok {
+			value = err.Error() // most errors would be encoded as {}, which the server ignores
+		}
+		event[name] = value
+	}
+	line, err := json.Marshal(event)
 	if err != nil {
 		return err
 	}
@@ -190,7 +203,12 @@ func main() {
 	}
 	input, format := bufio.NewScanner(os.Stdin), regexp.MustCompile(`^(.*) (\S+) (\S+)$`)
 	for number := 1; input.Scan(); number++ {
-		fields := format.FindStringSubmatch(input.Text())
+		parts, optional := strings.Split(input.Text(), "\t"), map[string]any{}
+		for _, pair := range parts[1:] {
+			name, value, _ := strings.Cut(pair, "=")
+			optional[name] = value
+		}
+		fields := format.FindStringSubmatch(parts[0])
 		if fields == nil {
 			fail("line %d: expected `app time_ms value_ms`", number)
 			continue
@@ -199,7 +217,7 @@ func main() {
 		value, errValue := strconv.ParseFloat(fields[3], 64)
 		err := errors.Join(errTime, errValue)
 		if err == nil {
-			err = client.Record(fields[1], time.UnixMilli(timeMs), value)
+			err = client.RecordWith(fields[1], time.UnixMilli(timeMs), value, optional)
 		}
 		if errors.Is(err, ErrKept) {
 			log.Print(err)

@@ -1,4 +1,5 @@
 // A Hourmark client for Node 18+. As a program: node hourmark.mjs STATE_FILE URL... < lines of `app time_ms value_ms`.
+// A line can end with optional fields, each as a tab and `name=value`.
 import { randomBytes } from "node:crypto";
 import { existsSync, realpathSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -48,10 +49,14 @@ export class Client {
     this.#retryMs = retryMs;
   }
 
-  /** Rejects NaN and Infinity with a RangeError. After any other error, which is flush()'s, the event is kept: do not record it again. */
-  async record(app, timeMs, valueMs) {
+  /**
+   * Adds an event. The optional fields are { method, route, status, error }, where error is a boolean, an error text or an Error.
+   * Rejects NaN and Infinity with a RangeError. Any other error means that a flush failed. The event is kept, so do not record it again.
+   */
+  async record(app, timeMs, valueMs, fields = {}) {
     if (!Number.isSafeInteger(timeMs) || !Number.isFinite(valueMs)) throw new RangeError("expected an integer time and a finite value");
-    this.#lines.push(JSON.stringify({ app_id: app, timestamp: timeMs, response_time_ms: valueMs }) + "\n");
+    const error = fields.error instanceof Error ? String(fields.error) : fields.error; // JSON would make it {}, which is ignored.
+    this.#lines.push(JSON.stringify({ ...fields, error, app_id: app, timestamp: timeMs, response_time_ms: valueMs }) + "\n");
     if (this.#lines.length >= BATCH_EVENTS) await this.flush();
   }
 
@@ -116,8 +121,10 @@ async function main([stateFile, ...urls]) {
   let number = 0;
   for await (const line of createInterface({ input: process.stdin, crlfDelay: Infinity })) {
     number += 1;
-    const [, app, timeMs, valueMs] = /^(.*) (\S+) (\S+)$/s.exec(line) ?? [];
-    await client.record(app, Number(timeMs), Number(valueMs)).catch((error) => {
+    const [event, ...pairs] = line.split("\t");
+    const [, app, timeMs, valueMs] = /^(.*) (\S+) (\S+)$/s.exec(event) ?? [];
+    const fields = Object.fromEntries(pairs.map((pair) => /^([^=]*)=?(.*)$/s.exec(pair).slice(1)));
+    await client.record(app, Number(timeMs), Number(valueMs), fields).catch((error) => {
       if (error instanceof RangeError) fail(`line ${number}: ${error.message}`);
       else console.error(error.message);
     });

@@ -1,4 +1,7 @@
-"""A Hourmark client for Python 3.9+. As a program: python3 hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`."""
+"""A Hourmark client for Python 3.9+. As a program: python3 hourmark.py STATE_FILE URL... < lines of `app time_ms value_ms`.
+
+A line can end with optional fields, each as a tab and `name=value`.
+"""
 
 from __future__ import annotations
 
@@ -45,9 +48,12 @@ class Client:
         self._frozen: tuple[dict[str, str], bytes] | None = None
         self._not_before, self._failure = time.monotonic(), ""
 
-    def record(self, app: str, time_ms: int, value_ms: float) -> None:
-        """Raises ValueError for NaN and infinity. After an OSError, which is flush()'s, the event is kept: do not record it again."""
-        line = json.dumps({"app_id": app, "timestamp": time_ms, "response_time_ms": value_ms}, allow_nan=False)
+    def record(self, app: str, time_ms: int, value_ms: float, **fields: str | int | bool | None) -> None:
+        """Adds an event. The optional fields are method, route, status, and error (a boolean or an error text).
+
+        Raises ValueError for NaN and infinity. An OSError means that a flush failed. The event is kept, so do not record it again.
+        """
+        line = json.dumps({**fields, "app_id": app, "timestamp": time_ms, "response_time_ms": value_ms}, allow_nan=False)
         with self._lock:
             self._lines.append(line + "\n")
             if len(self._lines) >= BATCH_EVENTS:
@@ -111,9 +117,10 @@ def main() -> int:
     client = Client(sys.argv[2:], sys.argv[1], lambda status, answer, _: fail(f"rejected: {status} {answer}"), retry_seconds)
     for number, line in enumerate(sys.stdin.buffer, 1):
         try:
-            app, time_ms, value_ms = line.decode().rsplit(" ", 2)
-            client.record(app, int(time_ms), float(value_ms))
-        except ValueError as error:
+            event, *fields = line.decode().rstrip("\r\n").split("\t")
+            app, time_ms, value_ms = event.rsplit(" ", 2)
+            client.record(app, int(time_ms), float(value_ms), **dict(field.partition("=")[::2] for field in fields))
+        except (ValueError, TypeError) as error:
             fail(f"line {number}: {error}")
         except OSError as error:
             print(error, file=sys.stderr)

@@ -122,7 +122,8 @@ pub fn hour_text(hour: u64) -> String {
     format!("2026-11-{:02}T{:02}", since_month / 24 + 1, since_month % 24)
 }
 
-fn hour_of_text(text: &str) -> Option<u64> {
+/// Parses the hour of a time such as `2026-11-22T20:17:00Z`.
+pub fn hour_of_text(text: &str) -> Option<u64> {
     let (day, hour) = (text.strip_prefix("2026-11-")?.get(..2)?, text.get(11..13)?);
     Some(
         crate::schedule::MONTH_MS / 3_600_000

@@ -1,6 +1,7 @@
 //! An HTTP client inside the simulated world: one connection per request, a deadline on each.
 
 use crate::answer::{Hour, Summary, Top, hour_text};
+use crate::counts::Series;
 use crate::node_start::HTTP_PORT;
 use crate::oracle::SHARED_PREFIX;
 use crate::trace;
@@ -12,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -163,6 +165,24 @@ impl Client {
         Top::read(&self.settled(host, &top_path()).await?)
     }
 
+    /// Queries `/v1/top` for all hours of one app, with further parameters. Returns `null` if the app is unknown.
+    pub async fn ranking(&self, host: &str, app: &str, more: &str) -> Result<Value, NoAnswer> {
+        let path = format!("/v1/top?app_id={app}&{MONTH}&by=count&q=0.5&{more}");
+        Ok(self.numbers(host, &path, |body| Ok(body.clone())).await?.unwrap_or_default())
+    }
+
+    /// Queries the series of an app in some hours, with further parameters. A response covers only the hours after the last one that
+    /// lacks the step, and none if the node rejects the step.
+    pub async fn series(&self, host: &str, app: &str, hours: &Range<u64>, more: &str) -> Result<Series, NoAnswer> {
+        let range = format!("from={}&to={}", hour_text(hours.start), hour_text(hours.end));
+        let path = format!("/v1/series?app_id={app}&{range}&q=0.5&{more}");
+        let answer = self.get(host, &path).await.map_err(|_| NoAnswer::Unanswered)?;
+        if answer.status == 400 && answer.body.to_string().contains("has no minutes") {
+            return Ok(Series::empty(hours.end));
+        }
+        Ok(self.parse(host, &answer, Series::read)?.unwrap_or_else(|| Series::empty(hours.start)))
+    }
+
     async fn numbers<T>(
         &self,
         host: &str,
@@ -170,11 +190,20 @@ impl Client {
         read: fn(&Value) -> Result<T, String>,
     ) -> Result<Option<T>, NoAnswer> {
         let answer = self.get(host, path).await.map_err(|_| NoAnswer::Unanswered)?;
+        self.parse(host, &answer, read)
+    }
+
+    fn parse<T>(
+        &self,
+        host: &str,
+        answer: &Answer,
+        read: fn(&Value) -> Result<T, String>,
+    ) -> Result<Option<T>, NoAnswer> {
         match answer.status {
             200 => read(&answer.body).map(Some).map_err(NoAnswer::Wrong),
             404 => Ok(None),
             503 => Err(NoAnswer::Unavailable),
-            500 if self.is_about_disk(host, &answer) => Err(NoAnswer::Unanswered),
+            500 if self.is_about_disk(host, answer) => Err(NoAnswer::Unanswered),
             status => Err(NoAnswer::Wrong(format!("{status} {}", answer.body))),
         }
     }

@@ -71,6 +71,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("local_read_behind", "a local read lacks acknowledged events"),
     required("hours_erased", "an erasure deletes hours that have events"),
     required("hours_expired", "a shorter retention period deletes hours that have events"),
+    required("minutes_expired", "an hour that a query returned by minute no longer has minutes"),
     required("files_scrubbed", "a node removes deleted data from its log files"),
     // Only the scenarios of `scenarios/security.rs` reach these four.
     optional("key_removed", "an API key is removed while in use, and all nodes confirm the removal"),

@@ -36,6 +36,7 @@ compile_error!(
 
 mod answer;
 mod client;
+mod counts;
 pub mod coverage;
 pub mod environment;
 mod html;

@@ -13,6 +13,7 @@ import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/hourmark"))
+LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 
 
 def say(text):
@@ -88,6 +89,21 @@ class Cluster:
             if time.monotonic() > deadline or all(node.process and node.process.poll() is not None for node in self.nodes):
                 raise SystemExit(f"no node answers {path}; their logs are in {self.directory}")
             time.sleep(0.2)
+
+    def result(self, path: str) -> dict:
+        """Returns the response to a query that must succeed."""
+        status, body = self.ask(path)
+        if status != 200:
+            raise SystemExit(f"{path} failed with status {status}: {body}")
+        return body
+
+    def wait_level(self, level: int, seconds: float = 60) -> None:
+        """Waits until every node uses the features of this level."""
+        deadline = time.monotonic() + seconds
+        while any((get(url + "/v1/cluster")[1] or {}).get("feature_level", 0) < level for url in self.urls):
+            if time.monotonic() > deadline:
+                raise SystemExit(f"the cluster did not reach feature level {level}: check that {BINARY} supports it")
+            time.sleep(0.1)
 
     def is_whole(self, count):
         status, body = self.ask("/v1/cluster")

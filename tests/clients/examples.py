@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import http.client
+import json
 import os
 import shutil
 import socket
@@ -29,7 +30,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "acceptance"))
-from harness import BINARY, ROOT, Cluster, quoted, say
+from harness import BINARY, LEVEL_BREAKDOWNS, ROOT, Cluster, quoted, say
 
 SOURCES = Path(ROOT, "docs/clients")
 TOOLS = {"python": [], "node": ["node"], "go": ["go"], "java": ["javac", "java"]}
@@ -209,6 +210,27 @@ def batches_and_odd_names_past_a_server_that_is_down(case: Case) -> None:
         case.expect_counted(2, float(value), name)
 
 
+def optional_fields_become_routes_and_errors(case: Case) -> None:
+    sent = [
+        {"method": "GET", "route": "/cart/7?coupon=a=b", "status": "200"},
+        {"method": "GET", "route": "/cart/8", "status": "503"},
+        {"route": '/größe "x"\\', "error": "timed out"},
+        {"status": "500", "error": "false"},
+        {},
+    ]
+    lines = ["\t".join([f"{case.app} {TIME_MS} 1.5", *map("=".join, fields.items())]) + "\n" for fields in sent]
+    case.cluster.wait_level(LEVEL_BREAKDOWNS)
+    expect("stderr", case.run("".join(lines)), "")
+    required = {"app_id": case.app, "timestamp": TIME_MS, "response_time_ms": 1.5}
+    expect("events", list(map(json.loads, case.proxy.attempts[-1].body.splitlines())), [required | fields for fields in sent])
+    top = case.cluster.result(f"/v1/top?app_id={quoted(case.app)}&group_by=route&from=2024-01-01&to=2024-01-02")
+    routes = {route["route"]: (route["count"], route["error_count"]) for route in top["routes"]}
+    expect("counts and errors by route", routes, {"GET /cart/{id}": (2, 1), '/größe "x"\\': (1, 1)})
+    hour = case.cluster.result(f"/v1/hours/{HOUR}?app_id={quoted(case.app)}")
+    numbers = [hour[name] for name in ("count", "outcome_count", "error_count", "statuses")]
+    expect("the app's numbers", numbers, [5, 4, 2, {"200": 1, "500": 1, "503": 1}])
+
+
 def unknown_outcomes_are_retried(case: Case) -> None:
     # Few faults for each batch: the back-off stays far below Retry-After, and cannot pass for it.
     case.proxy.faults += [Fault(taken=True), None]
@@ -280,6 +302,7 @@ def final_refusals_are_reported(case: Case) -> None:
 
 SCENARIOS = [
     batches_and_odd_names_past_a_server_that_is_down,
+    optional_fields_become_routes_and_errors,
     unknown_outcomes_are_retried,
     a_batch_is_kept_when_its_time_runs_out,
     giving_up_is_reported,

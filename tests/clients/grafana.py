@@ -4,7 +4,8 @@
     tests/clients/grafana.py [--port 27350]
 
 Needs the binary that HOURMARK_BINARY names. Grafana itself does not run: the class Grafana follows the rules of its Prometheus data source
-(version 13.1) for variables, steps, alignment and headers. All times are fixed dates in the past, in milliseconds since the Unix epoch.
+(version 13.1) for variables, steps, alignment and headers. Times are in milliseconds since the Unix epoch. They are fixed
+dates in the past, except in the test of minutes, which a node keeps only for recent events.
 """
 
 import argparse
@@ -44,8 +45,12 @@ YESTERDAY = TODAY - DAY
 # 14:00 yesterday, the hour of the incident.
 INCIDENT = YESTERDAY + 14 * HOUR
 
-# Grafana rounds the time per point to a step: each pair is an exclusive upper bound and its step. Steps below a window never apply.
+# Grafana rounds the time per point to a step: each pair is an exclusive upper bound and its step. Steps below a minute never apply.
 STEPS = [
+    (1.5 * MINUTE, "1m"),
+    (3.5 * MINUTE, "2m"),
+    (7.5 * MINUTE, "5m"),
+    (12.5 * MINUTE, "10m"),
     (17.5 * MINUTE, "15m"),
     (25 * MINUTE, "20m"),
     (45 * MINUTE, "30m"),
@@ -80,7 +85,21 @@ PANELS: dict[tuple[str, str], list[str | float]] = {
     ("table", "Slowest apps"): ["count", "average", 0.5, 0.95, 0.99, "below"],
 }
 
-# The app of a series, or "" for all apps combined, and the time of a point, or None for the whole time range.
+# The same for the panels that use the request metrics.
+REQUEST_PANELS: dict[tuple[str, str], list[str | float]] = {
+    ("timeseries", "Request rate"): ["rate"],
+    ("timeseries", "Error rate"): ["errors"],
+    ("timeseries", "Duration"): [0.5, 0.99],
+    ("timeseries", "Request rate of the routes"): ["rate"],
+    ("timeseries", "Error rate of the routes"): ["errors"],
+    ("timeseries", "Duration of the routes"): [0.5, 0.99],
+    ("table", "Routes"): ["count", "errors", 0.5, 0.99],
+}
+
+# A collapsed row contains its panels.
+ALL_PANELS = {(panel["type"], panel["title"]): panel for item in DASHBOARD["panels"] for panel in item.get("panels", [item])}
+
+# The app and route of a series, or "" for all apps combined, and the time of a point, or None for the whole time range.
 Point = tuple[str, int | None]
 
 
@@ -89,11 +108,13 @@ class Event:
     app: str
     time: int
     response_time_ms: int
+    route: str | None = None
+    status: int | None = None
 
 
 @dataclass(frozen=True)
 class View:
-    """What the user has selected. No apps means All."""
+    """What the user has selected. No apps or no routes means All."""
 
     name: str
     start: int
@@ -101,6 +122,7 @@ class View:
     apps: tuple[str, ...] = ()
     window: str = "1h"
     utc_offset: int = 0
+    routes: tuple[str, ...] = ()
 
 
 class Grafana:
@@ -121,16 +143,12 @@ class Grafana:
         if target["instant"]:
             form = {"query": self.interpolate(target["expr"]), "time": self.view.end / SECOND}
             result = self.request("query", form, "gzip")["result"]
-            return {(series["metric"].get("app_id", ""), None): float(series["value"][1]) for series in result}
+            return {(series_name(series), None): float(series["value"][1]) for series in result}
         times = self.times(panel)
         query = self.interpolate(target["expr"].replace("$__interval", self.panel_step(panel)))
         form = {"query": query, "start": times[0] // SECOND, "end": times[-1] // SECOND, "step": times.step // SECOND}
         result = self.request("query_range", form, "gzip")["result"]
-        return {
-            (series["metric"].get("app_id", ""), round(time * SECOND)): float(value)
-            for series in result
-            for time, value in series["values"]
-        }
+        return {(series_name(series), round(time * SECOND)): float(value) for series in result for time, value in series["values"]}
 
     def times(self, panel: Any) -> range:
         """The points of a chart. Both ends of the time range are rounded down to a step, in the user's time zone."""
@@ -164,15 +182,15 @@ class Grafana:
             assert variable.get("skipUrlSync"), f"a value of {name} in a shared URL would override the computed value"
             [value] = options
             return value
-        if name == "app" and self.view.apps:
-            assert set(self.view.apps) <= set(options), options
-            return alternatives(list(self.view.apps))
+        if selected := {"app": self.view.apps, "route": self.view.routes}.get(name):
+            assert set(selected) <= set(options), options
+            return alternatives(list(selected))
         return variable.get("allValue") or alternatives(options)
 
     def load_options(self, variable: Any) -> list[str]:
         function, _, arguments = self.interpolate(variable["query"]).removesuffix(")").partition("(")
         if function == "label_values":
-            metric, label = arguments.split(", ")
+            metric, label = arguments.rsplit(", ", 1)
             start = self.view.start // MINUTE * 60
             end = math.ceil(self.view.end / MINUTE) * 60
             parameters = urllib.parse.urlencode({"limit": 40_000, "start": start, "end": end, "match[]": metric})
@@ -200,6 +218,10 @@ class Grafana:
         parsed = json.loads(gzip.decompress(content) if encoding else content)
         self.warnings += parsed.get("warnings", [])
         return parsed["data"]
+
+
+def series_name(series: Any) -> str:
+    return " ".join(series["metric"][label] for label in ("app_id", "route") if label in series["metric"])
 
 
 def alternatives(names: list[str]) -> str:
@@ -245,6 +267,9 @@ def bounds(statistic: str | float, events: list[Event]) -> tuple[float, float]:
     if isinstance(statistic, float):
         rank = statistic * (len(values) - 1)
         return values[math.floor(rank)] * (1 - ACCURACY), values[math.ceil(rank)] * (1 + ACCURACY)
+    if statistic == "errors":
+        rate = statistics.fmean(event.status >= 500 for event in events if event.status)
+        return rate - 1e-9, rate + 1e-9
     exact = {"count": len(values), "average": statistics.fmean(values), "below": statistics.fmean(value < THRESHOLD for value in values)}
     return exact[statistic] - 1e-9, exact[statistic] + 1e-9
 
@@ -271,8 +296,9 @@ def check_view(url: str, view: View, all_events: list[Event], cluster_window: in
     assert {event.app for event in touched} <= set(grafana.options["app"]), grafana.options["app"]
     slowest = grafana.options["slowest"]
     check_slowest(slowest, touched)
-    assert [(panel["type"], panel["title"]) for panel in DASHBOARD["panels"]] == list(PANELS)
-    for panel in DASHBOARD["panels"]:
+    assert [key for key in ALL_PANELS if key not in REQUEST_PANELS] == list(PANELS)
+    panels = [ALL_PANELS[key] for key in PANELS]
+    for panel in panels:
         for target, statistic in zip(panel["targets"], PANELS[panel["type"], panel["title"]], strict=True):
             placed: list[tuple[int | None, Event]] = [(None, event) for event in touched]
             if panel["type"] == "timeseries":
@@ -290,12 +316,77 @@ def check_view(url: str, view: View, all_events: list[Event], cluster_window: in
             for point, value in shown.items():
                 low, high = bounds(statistic, expected[point])
                 assert low <= value <= high, f"{where}: {point} is {value}, expected {low} to {high}"
-    has_uneven_steps = any(grafana.times(panel).step % cluster_window for panel in DASHBOARD["panels"] if "interval" in panel)
+    has_uneven_steps = any(grafana.times(panel).step % cluster_window for panel in panels if "interval" in panel)
     assert all(has_uneven_steps and "different numbers of windows" in warning for warning in grafana.warnings), grafana.warnings
 
 
+def check_request_panels(url: str, view: View, all_events: list[Event], resolution: int) -> None:
+    """Like check_view, for the request metrics. `resolution` is a minute if the node has minutes for the view, and otherwise an hour."""
+    grafana = Grafana(url, view)
+    events = [event for event in all_events if event.app in view.apps or not view.apps]
+    touched = [event for event in events if view.start // HOUR <= event.time // HOUR <= (view.end - 1) // HOUR]
+    assert {event.route for event in touched if event.route} <= set(grafana.options["route"]), grafana.options["route"]
+    assert set(grafana.options["route"]) <= {event.route for event in events}, grafana.options["route"]
+    for (kind, title), shown_statistics in REQUEST_PANELS.items():
+        panel = ALL_PANELS[kind, title]
+        selected = touched if kind == "table" else events
+        if "routes" in title.lower():
+            selected = [event for event in selected if event.route and (event.route in view.routes or not view.routes)]
+        groups: dict[Point, list[Event]] = defaultdict(list)
+        seconds = 1.0
+        if kind == "table":
+            for event in selected:
+                groups[f"{event.app} {event.route}", None].append(event)
+        else:
+            times = grafana.times(panel)
+            length = max(times.step, resolution)
+            seconds = length / SECOND
+            for event in selected:
+                # A step that is shorter than the resolution shows the window that contains it.
+                start = event.time - event.time % length
+                for time in range(start, start + length, times.step):
+                    if time in times:
+                        groups["", time].append(event)
+        for target, statistic in zip(panel["targets"], shown_statistics, strict=True):
+            expected = {point: group for point, group in groups.items() if statistic != "errors" or any(event.status for event in group)}
+            shown = grafana.query(panel, target)
+            where = f"view {view.name!r}, {kind} {title!r}, query {target['refId']}"
+            assert shown.keys() == expected.keys(), f"{where}: missing or extra points {sorted(shown.keys() ^ expected.keys())[:5]}"
+            for point, value in shown.items():
+                low, high = bounds("count" if statistic == "rate" else statistic, expected[point])
+                assert low <= value * (seconds if statistic == "rate" else 1) <= high, f"{where}: {point} is {value}"
+    is_rounded = grafana.times(ALL_PANELS["timeseries", "Duration"]).step < resolution
+    assert bool(grafana.warnings) == is_rounded and all("whole hours" in warning for warning in grafana.warnings), grafana.warnings
+
+
+def requests(start: int) -> list[Event]:
+    """Two hours of events with and without routes and statuses."""
+    draw = random.Random(2)
+    routes = {"web": ["GET /cart/{id}", "POST /pay", None], "api": ["GET /cart/{id}", "GET /v1.0/search"]}
+    return [
+        Event(app, start + draw.randrange(2 * HOUR), draw.randint(10, 900), draw.choice(routes[app]), draw.choice([200, 404, 500, None]))
+        for app in draw.choices(list(routes), k=600)
+    ]
+
+
+def check_requests(url: str) -> None:
+    """The recent events have minutes. Those of the fixed date are too old, so their charts use hours."""
+    recent = int(datetime.now(UTC).timestamp()) * SECOND // DAY * DAY - DAY
+    old = TODAY - 300 * DAY
+    events = requests(recent) + requests(old)
+    write(url, events)
+    for view, resolution in [
+        (View("two hours", recent, recent + 2 * HOUR), MINUTE),
+        (View("one app", recent + 10 * MINUTE + 417, recent + 65 * MINUTE, ("api",)), MINUTE),
+        (View("one route, 20 hours", recent - 10 * HOUR, recent + 10 * HOUR, routes=("GET /cart/{id}",)), MINUTE),
+        (View("two hours without minutes", old, old + 2 * HOUR), HOUR),
+        (View("30 days without minutes", old - 20 * DAY, old + 10 * DAY), HOUR),
+    ]:
+        check_request_panels(url, view, events, resolution)
+
+
 def events_panel(url: str, view: View, kind: str) -> dict[int | None, float]:
-    [panel] = [panel for panel in DASHBOARD["panels"] if (panel["type"], panel["title"]) == (kind, "Events")]
+    panel = ALL_PANELS[kind, "Events"]
     return {time: value for (_, time), value in Grafana(url, view).query(panel, panel["targets"][0]).items()}
 
 
@@ -353,7 +444,11 @@ def views(window: str) -> list[View]:
 
 def write(url: str, events: list[Event]) -> None:
     lines = [
-        json.dumps({"app_id": event.app, "timestamp": iso(event.time), "response_time_ms": event.response_time_ms}) for event in events
+        json.dumps(
+            {"app_id": event.app, "timestamp": iso(event.time), "response_time_ms": event.response_time_ms}
+            | {"route": event.route, "status": event.status}
+        )
+        for event in events
     ]
     request = urllib.request.Request(f"{url}/v1/events?strict=true", "\n".join(lines).encode(), {"Content-Type": "application/x-ndjson"})
     urllib.request.urlopen(request, timeout=60).close()
@@ -375,6 +470,7 @@ def check_cluster(url: str, window: str) -> None:
         except AssertionError as error:
             error.add_note(f"in the view {view.name!r} with Window {view.window}, on a cluster with windows of {window}")
             raise
+    check_requests(url)
     harness.say(f"with windows of {window}, the Grafana dashboard shows the right values in {len(all_views)} views")
 
 

@@ -119,8 +119,9 @@ def history() -> Events:
     return {hour: [round(draw.lognormvariate(5, 1), 3) for _ in range(draw.randint(2, 40))] for hour in hours}
 
 
-def write(node: Server, events: Events) -> None:
-    lines = [json.dumps({"app_id": app, "timestamp": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment)), "response_time_ms": ms})
+def write(node: Server, events: Events, **fields: object) -> None:
+    lines = [json.dumps({"app_id": app, "timestamp": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment)), "response_time_ms": ms}
+                        | fields)
              for (app, moment), values in events.items() for ms in values]
     status, body = node.send("/v1/events?strict=true", "\n".join(lines).encode(), "application/x-ndjson")
     assert status == 200, body
@@ -220,6 +221,8 @@ def promtool(node: Server) -> None:
 
 
 def docs(node: Server) -> None:
+    for status in 200, 500:
+        write(node, {("routed", END - 1): [20] * 10}, route="GET /cart", status=status)
     examples = [line for block in blocks("promql") for line in block.splitlines() if not line.startswith("#")]
     for query in examples:
         assert node.result("query_range", query=query, start=FIRST, end=NOW, step=600), query
@@ -230,7 +233,7 @@ def docs(node: Server) -> None:
 def steady_alert(node: Server) -> None:
     """The alert of the docs holds while the first, quick request of an hour is the only one."""
     write(node, {("steady", END - 1): [900] * 100, ("steady", END + HOUR): [900] * 100, ("steady", END): [1]})
-    [alert] = [line for line in blocks("promql")[1].splitlines() if line.startswith("histogram_quantile")]
+    [alert] = [line for line in blocks("promql")[-1].splitlines() if line.startswith("histogram_quantile")]
     found = node.result("query_range", query=alert, start=END - 600, end=END + HOUR + 600, step=600)
     assert [len(series["values"]) for series in found if series["metric"] == {"app_id": "steady"}] == [9], found
 
@@ -249,6 +252,11 @@ def keys(admin: Server) -> None:
     assert shops.ask("label/app_id/values")[1]["data"] == ["shop-a", "shop-b"]
     total = "histogram_count(sum(sum_over_time(hourmark_response_time_seconds{%s}[1d])))"
     assert shops.result("query", query=total % "", time=NOW) == admin.result("query", query=total % 'app_id=~"shop-.*"', time=NOW)
+    write(admin, {("shop-a", END - 1): [20]}, route="GET /shop", status=200)
+    for metric in "hourmark_requests_total", "hourmark_route_requests_total":
+        found = shops.result("query", query=f'sum by (app_id) (increase({metric}{{outcome="ok"}}[1d]))')
+        assert [series["metric"] for series in found] == [{"app_id": "shop-a"}], found
+    assert shops.ask("label/route/values")[1]["data"] == ["GET /shop"]
     assert shops.send("/metrics?apps=10")[0] == 403
     assert audit[0] == 200 and admin.send("/v1/audit") == audit
 

@@ -56,6 +56,21 @@ fn lines(events: &[Event]) -> Vec<u8> {
     events.iter().map(line).collect::<String>().into_bytes()
 }
 
+/// The same lines with all optional fields: 20 routes, of which half have an ID, and one failure in 50.
+fn detailed_lines(events: &[Event]) -> Vec<u8> {
+    let lines = lines(events);
+    let detailed = |(index, line): (usize, &str)| {
+        let id = if index.is_multiple_of(2) { format!("/{index}") } else { String::new() };
+        let route = format!("/api/{}{id}", "x".repeat(1 + index % 20));
+        let (status, error) = if index.is_multiple_of(50) { (503, true) } else { (200, false) };
+        line.replace(
+            '}',
+            &format!(",\"route\":\"{route}\",\"method\":\"GET\",\"status\":{status},\"error\":{error}}}\n"),
+        )
+    };
+    String::from_utf8_lossy(&lines).lines().enumerate().map(detailed).collect::<String>().into_bytes()
+}
+
 fn slots() -> Vec<PartitionId> {
     (0..SLOTS).map(|slot| PartitionId(slot % PARTITIONS)).collect()
 }
@@ -74,10 +89,10 @@ fn entry(events: &[Event]) -> EventsEntry {
     EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: u64::MAX, parts: vec![part] }
 }
 
-fn parse(rounds: u64) {
-    let (body, slots) = (lines(&events()), slots());
+fn parse(body: &[u8], rounds: u64) {
+    let slots = slots();
     for _ in 0..rounds {
-        let request = Request::read(black_box(&body), Format::Lines, TimeLimits::NONE, &slots);
+        let request = Request::read(black_box(body), Format::Lines, TimeLimits::NONE, &slots);
         assert_eq!(black_box(request).map_or(0, |request| request.rejections.count), 0);
     }
 }
@@ -135,13 +150,14 @@ fn main() {
     let rounds = rounds.unwrap_or(100);
     let begun = tokio::time::Instant::now();
     match stage.as_deref() {
-        Some("parse") => parse(rounds),
+        Some("parse") => parse(&lines(&events()), rounds),
+        Some("details") => parse(&detailed_lines(&events()), rounds),
         Some("encode") => encode(rounds),
         Some("decode") => decode(rounds),
         Some("fold") => fold(rounds),
         Some("merge") => merge(rounds),
         _ => {
-            eprintln!("stages parse|encode|decode|fold|merge [ROUNDS]");
+            eprintln!("stages parse|details|encode|decode|fold|merge [ROUNDS]");
             return;
         }
     }

@@ -292,8 +292,9 @@ fn csv_has_times_and_names_as_spreadsheets_need_them() {
     let accept = "accept: text/csv, application/json;q=0.5\r\n";
     assert_eq!(
         text(node, "/v1/apps/a/summary?from=2026-11-22&to=2026-11-23&q=1", accept),
-        "from,to,hours,count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1\r\n\
-         2026-11-22 00:00:00,2026-11-23 00:00:00,2,2,0,2.0,1.5,2.5,2.0,4.0,2.5\r\n"
+        "from,to,hours,count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1,\
+         error_count,error_rate,outcome_count,statuses,sample_count\r\n\
+         2026-11-22 00:00:00,2026-11-23 00:00:00,2,2,0,2.0,1.5,2.5,2.0,4.0,2.5,,,,,\r\n"
     );
     let apps = text(node, "/v1/apps", accept);
     assert_eq!(apps.lines().nth(1), Some("\"'=1+1,é\",2026-11-22 20:00:00,2026-11-22 20:00:00"));

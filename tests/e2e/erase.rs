@@ -224,6 +224,33 @@ fn hours_expire_by_the_longest_prefix_and_stay_away() {
 }
 
 #[test]
+fn minutes_go_only_after_confirmation_and_their_settings_survive_other_changes() {
+    let cluster = single(&["--partitions", "1"]);
+    let node = &cluster.nodes[0];
+    let minutes = |path: &str| {
+        let settings = get(node, path).body;
+        json!([settings["minute_retention"], settings["minute_disk_max"]])
+    };
+    eventually("the defaults", || (minutes("/v1/settings?minutes=true") == json!(["8d", "2GiB"])).then_some(()));
+    assert_eq!(minutes("/v1/settings"), json!([null, null]), "older clients reject unknown fields");
+    node.post_surely("p", 1, &event("shop", &jiff::Timestamp::now().to_string(), "1"));
+    let bytes = || node.metric("partition_minute_rollups_bytes{partition=\"0\"}");
+    eventually("stored minutes", || bytes().filter(|bytes| *bytes > 0.0));
+
+    let lines =
+        ["--minute-retention off", "--minute-disk-max 1GiB", "--minute-retention 32d", "--minute-disk-max 3GiB"];
+    assert_eq!(lines.map(|line| run(node, &format!("settings {line}")).0), [2, 2, 2, 0]);
+    let other = br#"{"retention":"400d","retention_by_prefix":{}}"#;
+    let changed = request(&node.http, "PUT", "/v1/settings", &[("Content-Type", "application/json")], other).unwrap();
+    eventually("the new revision", || (get(node, "/v1/settings").body["revision"] == 2).then_some(()));
+    assert_eq!(minutes("/v1/settings?minutes=true"), json!(["8d", "3GiB"]));
+    assert_eq!([&changed.body["settings"]["minute_disk_max"], &minutes("/v1/settings")[1]], [&json!(null); 2]);
+    assert_eq!(run(node, "settings --minute-retention off --yes").0, 0);
+    eventually("no minutes", || bytes().filter(|bytes| *bytes == 0.0));
+    assert_eq!((minutes("/v1/settings?minutes=true"), count(node, "shop")), (json!(["off", "3GiB"]), 1));
+}
+
+#[test]
 fn nothing_of_a_customer_who_has_left_stays_in_any_file() {
     let mut cluster = single(&["--write-out-interval", "1s"]);
     let (directory, node) = (cluster.directory.path(), &mut cluster.nodes[0]);

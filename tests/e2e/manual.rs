@@ -61,8 +61,13 @@ impl Session {
 
     /// Runs a block, checks its output, and returns that output.
     fn check(&self, block: &Block) -> String {
+        let minute = || jiff::Timestamp::now().as_second() / 60 % 60;
+        let first_minute = minute();
         let printed = if block.script == "hourmark dev\n" { self.banner() } else { self.run(&block.script) };
-        let words = block.output.split(|letter: char| !letter.is_ascii_alphabetic());
+        // In the last minute of an hour, a range that ends now consists of whole hours without rounding.
+        let may_be_whole = [first_minute, minute()].contains(&59);
+        let lines = block.output.lines().filter(|line| !(may_be_whole && line.starts_with("note: range rounded")));
+        let words = lines.flat_map(|line| line.split(|letter: char| !letter.is_ascii_alphabetic()));
         for word in words.filter(|word| !VARIABLE_WORDS.contains(word)) {
             assert!(printed.contains(word), "{word:?} is missing from the output of\n{}\n{printed}", block.script);
         }

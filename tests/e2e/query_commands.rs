@@ -2,7 +2,7 @@
 
 use crate::support::{Node, binary, event, eventually, hourmark, request, single, three};
 use jiff::{Timestamp, ToSpan as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
@@ -154,7 +154,7 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
     let mut cluster = three();
     send(&cluster.nodes[0], 1, &[("old", "2026-03-01T10:05:00Z", "1"), ("old", "2026-03-01T10:50:00Z", "3")]);
     printed(&cluster.nodes[1], "settings --window 15m");
-    let is_on = |node: &Node| node.get("/v1/series?step=15m").is_some_and(|answer| answer.status == 200);
+    let is_on = |node: &Node| node.get("/v1/settings").is_some_and(|answer| answer.body["window"] == "15m");
     eventually("quarters at every node", || cluster.nodes.iter().all(is_on).then_some(()));
     let at = ["05", "35", "40"].map(|minute| format!("2026-03-01T10:{minute}:00Z"));
     send(&cluster.nodes[2], 2, &[("new", &at[0], "10"), ("new", &at[1], "20"), ("new", &at[2], "40")]);
@@ -179,6 +179,44 @@ fn quarters_are_turned_on_in_a_running_cluster_and_survive_a_restart() {
     cluster.wait_whole(3);
     eventually("quarters after the restart", || cluster.nodes.iter().all(is_on).then_some(()));
     cluster.nodes.iter().for_each(check);
+}
+
+#[test]
+fn a_failing_route_is_found_and_followed_by_minute() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let has_minutes = || node.get("/v1/series?step=1m&last=1m").filter(|answer| answer.status == 200);
+    eventually("minutes", has_minutes);
+    let now = Timestamp::now().to_string();
+    let line = |route: &str, status: u16, weight: u16| {
+        let event = json!({"app_id": "shop", "timestamp": now, "response_time_ms": 5, "route": route, "status": status,
+            "weight": weight});
+        format!("{event}\n")
+    };
+    let body =
+        [line("/cart/7", 200, 10), line("/pay", 200, 1), line("/pay", 503, 1), event("shop", &now, "5")].concat();
+    let headers = [("content-type", "application/x-ndjson"), ("hourmark-producer", "p"), ("hourmark-sequence", "1")];
+    let post = || request(&node.http, "POST", "/v1/events?weight_field=weight", &headers, body.as_bytes());
+    eventually("an acknowledgment", || post().filter(|answer| answer.status == 200));
+
+    let ranking = "top --app shop --group-by route --by error_rate";
+    assert_eq!(each(node, ranking, "routes", "route"), ["/pay", "/cart/{id}"]);
+    let (_, table, told) = run(node, &format!("{ranking} -o table"));
+    assert!(table.lines().any(|line| line.starts_with("/pay ") && line.contains(" 50.00% ")), "{table}");
+    assert!(told.contains("in the total only: 1\n") && told.contains("(events received: 4)"), "{told}");
+    assert_eq!(each(node, "query shop --step 1m --route /pay", "minutes", "error_count"), [1]);
+    let (_, _, told) = run(node, "query shop --last 5m");
+    assert!(told.contains("--step 1m") || !told.contains("whole hours"), "{told}");
+    assert_eq!(each(node, "query shop --route /cart/8", "hours", "count"), [10]);
+    assert_eq!(each(node, "query shop --outcome ok", "hours", "count"), [11]);
+    assert_eq!(names(&printed(node, "export --group-by route --outcome error")), ["shop"]);
+    assert_eq!(run_until_hint(node, "query shop --route /pya", "Did you mean /pay?").0, 3);
+
+    // Audits and erasures count the events that were received, not their weights.
+    assert_eq!(printed(node, "erase shop --dry-run").parse::<Value>().unwrap()["events"], 4);
+    printed(node, "erase shop --yes");
+    let (code, _, told) = run(node, "verify");
+    assert!(code == 0 && told.starts_with("4 of the counted events were erased"), "{told}");
 }
 
 #[test]

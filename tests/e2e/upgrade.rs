@@ -1,10 +1,41 @@
-//! A data directory of release 0.1.0, with that release's answers. `tests/golden/data_directory.py` has made it.
+//! Data directories of earlier releases, with their responses. `tests/golden/data_directory.py` made them.
 
 use crate::support::{Node, eventually, hourmark};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+/// The fields that responses gained with errors.
+const ERROR_FIELDS: [&str; 4] = ["error_count", "error_rate", "outcome_count", "statuses"];
+
+/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`.
+fn unpack(version: &str) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = File::open(format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let mut tar = Command::new("tar").arg("-xC").arg(directory.path()).stdin(Stdio::piped()).spawn().unwrap();
+    zstd::stream::copy_decode(archive, tar.stdin.take().unwrap()).unwrap();
+    assert!(tar.wait().unwrap().success());
+    directory
+}
+
+/// Removes the error fields from all statistics in a response, and asserts that they are null: the old events have no outcome.
+fn without_errors(response: &Value) -> Value {
+    match response {
+        Value::Array(all) => all.iter().map(without_errors).collect(),
+        Value::Object(fields) => {
+            let mut others = fields.clone();
+            if fields.contains_key("sum_ms") {
+                for name in ERROR_FIELDS {
+                    assert_eq!(others.remove(name), Some(Value::Null), "{name} in {response}");
+                }
+            }
+            others.into_iter().map(|(name, value)| (name, without_errors(&value))).collect()
+        }
+        other => other.clone(),
+    }
+}
 
 fn without_quantiles(answer: &Value) -> Value {
     match answer {
@@ -34,11 +65,7 @@ fn check_quantiles(node: &Node, old: &Value) {
 
 #[test]
 fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
-    let directory = tempfile::tempdir().unwrap();
-    let archive = File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/data-0.1.0.tar.zst")).unwrap();
-    let mut tar = Command::new("tar").arg("-xC").arg(directory.path()).stdin(Stdio::piped()).spawn().unwrap();
-    zstd::stream::copy_decode(archive, tar.stdin.take().unwrap()).unwrap();
-    assert!(tar.wait().unwrap().success());
+    let directory = unpack("0.1.0");
     let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
     let answers: BTreeMap<String, Value> = serde_json::from_str(&read("answers.json")).unwrap();
     assert!(answers.len() > 20);
@@ -48,12 +75,12 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
         node.start();
         for (path, expected) in &answers {
             let answer = eventually(path, || node.get(path).filter(|answer| answer.status != 503));
-            assert_eq!(without_quantiles(&answer.body), without_quantiles(expected), "{path}");
+            assert_eq!(without_quantiles(&without_errors(&answer.body)), without_quantiles(expected), "{path}");
             let rollups = expected["hours"].as_array().map_or(std::slice::from_ref(expected), Vec::as_slice);
             rollups.iter().filter(|old| old["count"].is_u64()).for_each(|old| check_quantiles(&node, old));
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
-        eventually("the level rises", || node.get("/v1/cluster").filter(|answer| answer.body["feature_level"] == 4));
+        node.wait_for_breakdowns();
         node.signal("TERM");
     }
     node.start();
@@ -62,4 +89,54 @@ fn a_directory_of_the_first_release_opens_with_every_answer_equal() {
     assert_eq!(erased["events"], answers["/v1/apps/app-3/summary"]["count"]);
     let metadata = std::fs::read(directory.path().join("data/metadata")).unwrap();
     assert_eq!(metadata[4], 3, "0.1.0 does not start on any version but 1");
+}
+
+#[test]
+fn a_directory_from_before_routes_keeps_its_numbers_and_gains_routes_and_errors() {
+    let directory = unpack("7cac122");
+    let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
+    let responses: BTreeMap<String, Value> = serde_json::from_str(&read("answers.json")).unwrap();
+    assert!(responses.len() > 20);
+
+    let mut node = Node::moved(&directory.path().join("data"));
+    node.start();
+    node.wait_for_breakdowns();
+    for (path, expected) in &responses {
+        assert_eq!(without_errors(&node.query(path)), *expected, "{path}");
+    }
+    assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
+    let settings = node.query("/v1/settings?minutes=true");
+    assert_eq!(settings["window"], "15m");
+    assert_eq!(settings["retention_by_prefix"], json!({"app-7": "7d"}));
+    assert_eq!(settings["minute_retention"], "8d");
+
+    let range = "app_id=app-0&from=2026-01-01T04&to=2026-01-01T05";
+    let old_count = responses["/v1/apps/app-0/hours/2026-01-01T04"]["count"].as_u64().unwrap();
+    let events = [200, 500].map(|status| {
+        let time = "2026-01-01T04:20:00Z";
+        json!({"app_id": "app-0", "timestamp": time, "response_time_ms": 2, "route": "/cart/7", "status": status})
+    });
+    node.post_surely("new", 0, &format!("{}\n{}\n", events[0], events[1]));
+    for is_restarted in [false, true] {
+        if is_restarted {
+            node.signal("TERM");
+            node.start();
+        }
+        let summary = node.query(&format!("/v1/summary?{range}"));
+        assert_eq!(summary["count"], old_count + 2);
+        assert_eq!(json!(ERROR_FIELDS.map(|name| &summary[name])), json!([1, 0.5, 2, {"200": 1, "500": 1}]));
+        let top = node.query(&format!("/v1/top?{range}&group_by=route"));
+        assert_eq!(top["count_without_route"], old_count);
+        assert_eq!(
+            json!([top["route_count"], top["routes"][0]["route"], top["routes"][0]["count"]]),
+            json!([1, "/cart/{id}", 2])
+        );
+        let quarters = node.query(&format!("/v1/series?{range}&step=15m"));
+        let counts = quarters["points"].as_array().unwrap().iter().map(|point| point["count"].as_u64().unwrap());
+        assert_eq!(counts.sum::<u64>(), old_count + 2);
+        let minutes = node.get(&format!("/v1/series?{range}&step=1m")).unwrap();
+        assert_eq!(minutes.refusal(), (400, "bad_parameter"), "the old events have no minutes");
+    }
+    let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
+    assert!(verified.status.success(), "{verified:?}");
 }

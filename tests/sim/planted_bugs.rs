@@ -57,6 +57,9 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("expired-returns", "erase-under-fire", "erased-exactly"),
     ("keeps-removed-keys", "keys-under-fire", "kept-out"),
     ("falls-back-for-ever", "bad-certificates", "kept-out"),
+    ("loses-routes", "minutes-expire", "routes-add-up"),
+    ("skips-last-minute", "minutes-expire", "minutes-add-up"),
+    ("all-succeed", "minutes-expire", "outcomes-add-up"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

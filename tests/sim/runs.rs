@@ -94,3 +94,14 @@ fn late_replies_from_a_reverted_log_lose_no_events() {
     });
     assert!(is_reached, "no seed of log-reverts reaches its situations");
 }
+
+#[test]
+fn minutes_expire_under_faults_by_retention_and_by_disk_budget() {
+    // Odd seeds shorten the retention, and even seeds set a budget.
+    for_each_in_parallel(&["1", "2"], |seed| {
+        let ran = simulate(&["--scenario", "minutes-expire", "--seed", seed, "-o", "json"]);
+        let report = text(&ran.stdout);
+        assert!(ran.status.success(), "{report}{}", text(&ran.stderr));
+        assert!(report.contains("minutes_expired"), "{report}");
+    });
+}

@@ -11,11 +11,14 @@ mod kept_out;
 mod leader_complete;
 mod led_once;
 mod log_matching;
+mod minutes_add_up;
 mod monotone;
+mod outcomes_add_up;
 mod purged_behind_durable;
 mod quantiles;
 mod receipts;
 mod replicas_identical;
+mod routes_add_up;
 mod serves_again;
 mod violation;
 mod watch;
@@ -27,8 +30,11 @@ pub use counted_once::counted_once;
 pub use erased::{check_erased, check_left};
 pub use fresh_reads::{Floor, fresh_local, fresh_marked, fresh_shared};
 pub use kept_out::kept_out;
+pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};
+pub use outcomes_add_up::outcomes_add_up;
 pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
+pub use routes_add_up::routes_add_up;
 pub use serves_again::serves_again;
 pub use violation::Violation;
 pub use watch::{DataFault, Watch};
@@ -41,6 +47,9 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("nothing-unsent", "docs/reference/guarantees.md, Exactly once"),
     ("exact-numbers", "docs/reference/guarantees.md, Numbers"),
     ("quantiles-bounded", "docs/reference/guarantees.md, Numbers; Masson et al., DDSketch, VLDB 2019"),
+    ("routes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
+    ("minutes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
+    ("outcomes-add-up", "docs/internals/decisions/0023-errors-routes-and-minutes.md"),
     ("fresh-reads", "docs/reference/guarantees.md, Reads; Herlihy and Wing, Linearizability, TOPLAS 1990"),
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// Waits until these nodes form a complete cluster: every node alive and ready, every partition with a leader and all its
-/// replicas.
+/// replicas, and the feature level raised. Until then, a new cluster would drop the routes and outcomes of events.
 pub async fn serves_again(client: &Client, hosts: &[String], within: Duration) -> Result<(), Violation> {
     let deadline = tokio::time::Instant::now() + within;
     loop {
@@ -67,7 +67,9 @@ fn is_whole(cluster: &Value, count: usize) -> bool {
         !partition["leader"].is_null()
             && partition["replicas"].as_array().is_some_and(|replicas| replicas.len() == count.min(REPLICAS))
     };
-    alive >= count && !list("partitions").is_empty() && list("partitions").iter().all(is_served)
+    let level = |of: &Value| of["feature_level"].as_u64();
+    let is_upgraded = list("nodes").iter().all(|node| level(node) <= level(cluster));
+    alive >= count && is_upgraded && !list("partitions").is_empty() && list("partitions").iter().all(is_served)
 }
 
 #[cfg(test)]

@@ -6,14 +6,18 @@
 //! counted ([`Markers`]).
 
 mod account;
+mod cells;
+mod details;
 mod markers;
 
 pub use account::{Account, Seen, Tally};
+pub use cells::{AppCells, Bounds, Cells};
+pub use details::{Details, ROUTES};
 pub use markers::{Markers, Outcome};
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// What the apps begin with that are erased. They are not in the ledger: their client knows what is left of them.
+/// What the apps begin with that are erased. The ledger has only their cells: their client knows what is left of them.
 pub const ERASED_PREFIX: &str = "erased-";
 
 /// What the apps begin with that producers write to.
@@ -22,7 +26,7 @@ pub const SHARED_PREFIX: &str = "app-";
 /// An app and an hour (hours since the Unix epoch).
 pub type Key = (String, u64);
 
-/// The events of one request: app, time in ms since the epoch, response time in ns.
+/// The events of one request: app, time in ms since the epoch, response time in ns. Their [`Details`] follow from these.
 pub type Events = Vec<(String, u64, u64)>;
 
 /// The hour in which a time lies.
@@ -49,6 +53,10 @@ pub struct Ledger {
     pub shared: BTreeMap<Key, Account>,
     /// Apps of careless clients, each with its only hour.
     pub markers: BTreeMap<Key, Markers>,
+    /// The events that producers have sent, by minute, route and outcome.
+    pub sent_cells: Cells,
+    /// The same for acknowledged events, including those of the eraser that it has not erased.
+    pub acked_cells: Cells,
     /// Number of acked events.
     pub acked_events: u64,
     /// The newest acks.
@@ -60,6 +68,7 @@ impl Ledger {
     pub fn sent(&mut self, events: &Events) {
         for (app, time, value) in events {
             self.shared.entry((app.clone(), hour_of(*time))).or_default().sent.add(*value);
+            self.sent_cells.add(app, *time, *value);
         }
     }
 
@@ -89,6 +98,7 @@ impl Ledger {
             let account = self.shared.entry((app.clone(), hour_of(*time))).or_default();
             account.acked.add(*value);
             account.values.push(*value);
+            self.acked_cells.add(app, *time, *value);
         }
     }
 

@@ -169,6 +169,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: time::erase_under_fire,
     },
     Scenario {
+        name: "minutes-expire",
+        about: "a short retention or a small disk budget expires minutes while a leader is killed and power fails",
+        plan: time::minutes_expire,
+    },
+    Scenario {
         name: "day-border",
         about: "nodes are killed around midnight, when an hour and a day end",
         plan: time::day_border,

@@ -41,6 +41,19 @@ pub(super) fn erase_under_fire(seed: u64) -> Plan {
         .at(random.random_range(35_000..39_000), Fault::PowerCutAll { down_ms: 1000 })
 }
 
+pub(super) fn minutes_expire(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("minutes-expire", seed, 18_000);
+    plan.began_ms = BEGAN_MS + 3_600_000 - 12_000;
+    plan.load = Load { audits: true, producers: 2, careless: 0, apps: 4, ..Load::default() };
+    match seed % 2 {
+        0 => plan.load.minute_disk_kib = Some(16),
+        _ => plan.load.minute_retention_hours = Some(1),
+    }
+    plan.at(random.random_range(5000..8000), Fault::Kill { who: leader(&mut random), down_ms: 3000 })
+        .at(random.random_range(12_000..15_000), Fault::PowerCutAll { down_ms: 1000 })
+}
+
 pub(super) fn quiet_hours(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("quiet-hours", seed, 5_400_000);

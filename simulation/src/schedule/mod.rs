@@ -66,6 +66,15 @@ pub struct Load {
     /// Whether requests need a key, and one more client creates keys, sends with them and removes them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keys: bool,
+    /// Whether one more client checks routes, outcomes and minutes during the faults, unless entries are poisoned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audits: bool,
+    /// The minute retention that a client sets after the second audit, in hours. Requires `audits`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minute_retention_hours: Option<u64>,
+    /// The disk budget for minutes that a client sets at the same time, in KiB. Requires `audits`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minute_disk_kib: Option<u64>,
     /// Longest pause of a client between two requests, in ms; the shortest is a twentieth of it.
     pub pause_ms: u64,
     /// Limit for the events of a request.
@@ -103,6 +112,18 @@ pub struct Conditions {
     /// Whether nodes have certificates for each other from the beginning.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub certificates: bool,
+}
+
+impl Load {
+    /// Whether a client changes the minute retention or the disk budget for minutes.
+    pub fn limits_minutes(&self) -> bool {
+        self.minute_retention_hours.is_some() || self.minute_disk_kib.is_some()
+    }
+
+    /// The minute retention in hours, which is eight days unless the plan shortens it.
+    pub fn minute_hours(&self) -> u64 {
+        self.minute_retention_hours.unwrap_or(8 * 24)
+    }
 }
 
 impl Conditions {
@@ -270,6 +291,9 @@ impl Default for Load {
             rude: 0,
             erases: false,
             keys: false,
+            audits: false,
+            minute_retention_hours: None,
+            minute_disk_kib: None,
             pause_ms: 200,
             events_max: 40,
             apps: 12,

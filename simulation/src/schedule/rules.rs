@@ -36,6 +36,11 @@ impl Plan {
                 !self.load.erases || self.began_ms >= MONTH_MS + 15 * DAY_MS,
                 "erases requires began_ms to be on or after 2026-11-16",
             ),
+            (
+                self.load.audits || !self.load.limits_minutes(),
+                "minute_retention_hours and minute_disk_kib require audits",
+            ),
+            ((1..=8 * 24).contains(&self.load.minute_hours()), "minute_retention_hours must be 1 to 192"),
             (self.load.late_ms <= 20 * DAY_MS, "late_ms must be at most 20 days"),
             (
                 self.began_ms.checked_sub(self.load.late_ms).is_some_and(|first_ms| first_ms >= MONTH_MS),

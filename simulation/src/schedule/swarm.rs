@@ -163,6 +163,8 @@ pub fn plan(seed: u64) -> Plan {
     }
     plan.load.erases = random.random_bool(ERASURES);
     add_copies(&mut random, &mut plan);
+    plan.load.minute_retention_hours = pick(&mut random, &[None, None, None, Some(1)]);
+    plan.load.minute_disk_kib = pick(&mut random, &[None, None, None, None, Some(16), Some(256)]);
     plan.sorted()
 }
 
@@ -197,6 +199,9 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         rude: u64::from(random.random_bool(0.2)),
         erases: false,
         keys: false,
+        audits: true,
+        minute_retention_hours: None,
+        minute_disk_kib: None,
         pause_ms,
         events_max: pick(random, &[1, 10, 40, 200]),
         apps: pick(random, &[1, 3, 8]),

@@ -107,7 +107,11 @@ impl Eraser {
             ("hourmark-producer", "eraser"),
             ("hourmark-sequence", &sequence),
         ];
-        Ok((sent, self.request("POST", "/v1/events", &headers, &ndjson(&events)).await?))
+        let receipt = self.request("POST", "/v1/events", &headers, &ndjson(&events)).await?;
+        for (app, time, value) in &events {
+            self.actor.shared.ledger.borrow_mut().acked_cells.add(app, *time, *value);
+        }
+        Ok((sent, receipt))
     }
 
     /// Erases an app, or an hour of all apps.
@@ -120,6 +124,9 @@ impl Eraser {
 
     async fn erase(&mut self, path: String, goes: impl Fn(&Key) -> bool) -> Result<(), Violation> {
         let gone: Vec<(Key, Tally)> = self.left.extract_if(.., |key, _| goes(key)).collect();
+        for ((app, hour), _) in &gone {
+            self.actor.shared.ledger.borrow_mut().acked_cells.erase(app, *hour);
+        }
         let (number, amount) =
             (self.next_number(), (gone.len() as u64, gone.iter().map(|(_, tally)| tally.count).sum()));
         let answer = self.request("DELETE", &path, &[("idempotency-key", &number)], "").await?;
@@ -167,7 +174,8 @@ impl Eraser {
         self.check(&host, &key, "").await
     }
 
-    /// Lets old hours expire, or keeps them again. Turns quarters on and off too, which must change no hour of any app.
+    /// Lets old hours expire, or keeps them again. Turns quarters on and off too, and limits the minutes, which must change no
+    /// hour of any app.
     async fn change_retention(&mut self) -> Result<(), Violation> {
         let (kept, expires) = (format!("{KEPT_HOURS}h"), self.revision % 2 == 1);
         let rules =
@@ -175,6 +183,7 @@ impl Eraser {
         let window = if self.revision % 3 == 2 { "1h" } else { "15m" };
         let settings =
             json!({"retention": "forever", "window": window, "retention_by_prefix": rules, "revision": self.revision});
+        let settings = self.actor.shared.with_minute_limits(settings);
         let answer =
             self.request("PUT", "/v1/settings", &[("content-type", "application/json")], &settings.to_string()).await?;
         self.revision += 1;

@@ -2,12 +2,15 @@
 //! takes new events.
 
 use super::actor::Actor;
+use super::auditor::audit_all;
 use super::producer::send_until_answered;
 use super::values::ndjson;
 use crate::invariants::{
     Digests, Violation, conserved, counted_once, replicas_identical, serves_again, settled_bounds,
 };
+use crate::oracle::Ledger;
 use crate::trace;
+use futures::future::join;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -60,9 +63,16 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     // All clients have stopped, so the ledger is final.
     let ledger = shared.ledger.take();
     shared.ledger.borrow_mut().acked_events = ledger.acked_events;
-    for host in &hosts {
-        let missing = counted_once(&actor.client, host, &ledger, shared.may_miss).await?;
-        conserved(&actor.client, &hosts, host, missing).await?;
+    // Together, so that the audits add no simulated time. Wrong hours come first, because their breakdowns are then wrong too.
+    let (hours, audits) =
+        join(check_hours(actor, &hosts, &ledger), audit_all(actor, &hosts, &ledger.acked_cells)).await;
+    hours.and(audits)
+}
+
+async fn check_hours(actor: &Actor, hosts: &[String], ledger: &Ledger) -> Result<(), Violation> {
+    for host in hosts {
+        let missing = counted_once(&actor.client, host, ledger, actor.shared.may_miss).await?;
+        conserved(&actor.client, hosts, host, missing).await?;
         trace::line(format_args!("{host} returns exactly the acknowledged events"));
     }
     Ok(())

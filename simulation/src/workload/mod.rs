@@ -1,6 +1,7 @@
 //! The clients of a run. They know nothing of the faults, and use the public HTTP API alone.
 
 mod actor;
+mod auditor;
 mod careless;
 mod eraser;
 mod judge;
@@ -49,6 +50,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     }
     if load.keys {
         running.push(Box::pin(keyholder::run(actor("keyholder"))));
+    }
+    if load.audits && !shared.may_miss {
+        running.push(Box::pin(auditor::run(actor("auditor"))));
     }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();

@@ -3,9 +3,10 @@
 use crate::invariants::{Violation, writes_go_on};
 use crate::kernel::time;
 use crate::node_start::node_name;
-use crate::oracle::Ledger;
-use crate::schedule::{Fault, Plan};
+use crate::oracle::{Key, Ledger};
+use crate::schedule::{Fault, Load, Plan};
 use crate::{timeline, trace};
+use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -28,6 +29,10 @@ pub enum Order {
 pub struct Shared {
     /// What clients have sent and learned.
     pub ledger: RefCell<Ledger>,
+    /// The hours that an audit has seen with minutes.
+    pub had_minutes: RefCell<BTreeSet<Key>>,
+    /// Set when a client is to apply the plan's limits on minutes.
+    pub are_minute_limits_due: Cell<bool>,
     /// Set when the cluster is complete and the load begins.
     pub has_begun: Cell<bool>,
     /// Set when clients are to stop sending.
@@ -69,6 +74,8 @@ impl Shared {
     pub fn new(plan: &Plan) -> Shared {
         Shared {
             ledger: RefCell::default(),
+            had_minutes: RefCell::default(),
+            are_minute_limits_due: Cell::new(false),
             has_begun: Cell::new(false),
             has_ended: Cell::new(false),
             faults_are_over: Cell::new(false),
@@ -128,6 +135,14 @@ impl Shared {
     /// Unix time, in ms.
     pub fn now_ms(&self) -> u64 {
         self.plan.began_ms + u64::try_from(time::now().as_millis()).unwrap_or(0)
+    }
+
+    /// Adds the limits on minutes to the body of `PUT /v1/settings`: the defaults until those of the plan are due.
+    pub fn with_minute_limits(&self, mut settings: Value) -> Value {
+        let load = if self.are_minute_limits_due.get() { self.plan.load.clone() } else { Load::default() };
+        settings["minute_retention"] = format!("{}h", load.minute_hours()).into();
+        settings["minute_disk_max"] = load.minute_disk_kib.map_or("2GiB".to_owned(), |kib| format!("{kib}KiB")).into();
+        settings
     }
 
     /// Waits until the load begins.

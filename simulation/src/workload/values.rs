@@ -1,13 +1,12 @@
 //! Draws events, and formats them as the body of a request.
 
 use super::actor::Actor;
-use crate::oracle::Events;
-use crate::oracle::SHARED_PREFIX;
+use crate::oracle::{Details, Events, SHARED_PREFIX};
 use rand::RngExt;
 use std::fmt::Write;
 
 /// How far in the future events may be, in ms: well below what nodes refuse, even if clocks are off.
-const AHEAD_MS: u64 = 2000;
+pub(super) const AHEAD_MS: u64 = 2000;
 
 impl Actor {
     /// Draws events for the apps that producers write to.
@@ -43,12 +42,13 @@ impl Actor {
 
 /// Formats events as the body of a request.
 pub(super) fn ndjson(events: &Events) -> String {
-    let mut body = String::with_capacity(events.len() * 80);
+    let mut body = String::with_capacity(events.len() * 140);
     for (app, time, ns) in events {
         let (whole, fraction) = (ns / 1_000_000, ns % 1_000_000);
         // Writing to a String cannot fail.
-        let _ =
-            writeln!(body, "{{\"app_id\":\"{app}\",\"timestamp\":{time},\"response_time_ms\":{whole}.{fraction:06}}}");
+        let _ = write!(body, "{{\"app_id\":\"{app}\",\"timestamp\":{time},\"response_time_ms\":{whole}.{fraction:06}");
+        Details::of(app, *time, *ns).write(&mut body);
+        body.push_str("}\n");
     }
     body
 }

@@ -26,14 +26,14 @@ pub use settings::Settings;
 pub use windows::watermark::Watermark;
 pub use windows::window_table::WindowTable;
 
-use actors::messages::{AggregatorMessage, NodeMessage, Read};
+use actors::messages::{AggregatorMessage, NodeMessage, Read, Wanted};
 use actors::node_supervisor::{NodeArguments, NodeSupervisor};
 use actors::registry::Registry;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, PartitionId, Term};
 use hourmark_metrics::AggregateMetrics;
-use hourmark_model::format::{OpenSelection, OpenWindows};
-use ractor::{Actor, ActorRef};
+use hourmark_model::format::{OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
+use ractor::{Actor, ActorRef, RpcReplyPort};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -98,6 +98,27 @@ impl Aggregation {
         selection: OpenSelection,
         deadline: Instant,
     ) -> Result<OpenWindows, ReadError> {
+        self.read(partition, after, |reply| Wanted::Windows(selection, reply), deadline).await
+    }
+
+    /// Like [`Aggregation::open_windows`], for a page of a scan. Returns one page for each table, oldest first.
+    pub async fn open_series(
+        &self,
+        partition: PartitionId,
+        after: Option<Offset>,
+        selection: SeriesSelection,
+        deadline: Instant,
+    ) -> Result<Vec<OpenSeries>, ReadError> {
+        self.read(partition, after, |reply| Wanted::Series(selection, reply), deadline).await
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        partition: PartitionId,
+        after: Option<Offset>,
+        wanted: impl FnOnce(RpcReplyPort<T>) -> Wanted,
+        deadline: Instant,
+    ) -> Result<T, ReadError> {
         let running = self.registry.get(partition).ok_or(ReadError::NotAggregating)?;
         let _permit = running.reads.try_acquire().map_err(|_| ReadError::NoAnswer)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -107,8 +128,9 @@ impl Aggregation {
             let _ = running.aggregator.cast(AggregatorMessage::ReadRefused);
             return Err(ReadError::Behind(time));
         }
-        let asked =
-            running.aggregator.call(|reply| AggregatorMessage::Read(Read { after, selection, reply }), Some(timeout));
+        let asked = running
+            .aggregator
+            .call(|reply| AggregatorMessage::Read(Read { after, wanted: wanted(reply) }), Some(timeout));
         match asked.await {
             Ok(ractor::rpc::CallResult::Success(windows)) => Ok(windows),
             _ => Err(ReadError::NoAnswer),

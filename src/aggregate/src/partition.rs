@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
 use std::io;
 use std::sync::Arc;
@@ -45,6 +45,21 @@ pub trait Partition: Send + Sync + 'static {
     /// The window that the cluster's settings ask for now.
     fn window(&self) -> Window {
         Window::Hour
+    }
+
+    /// Returns the cluster's settings for minutes, with this partition's share of the disk budget; `None` until all nodes support them.
+    fn minute_retention(&self) -> Option<MinuteRetention> {
+        None
+    }
+
+    /// Returns the first hour whose minutes have not expired.
+    fn minutes_from(&self) -> Hour {
+        Hour(0)
+    }
+
+    /// Returns the routes of the app that have stored rollups on the UTC day that begins with `day`. May read the disk.
+    fn stored_routes(&self, _app: &AppId, _day: Hour) -> io::Result<Vec<Route>> {
+        Ok(Vec::new())
     }
 
     /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the

@@ -1,8 +1,6 @@
-//! The requests and answers of the routes that erase, and of the settings. The command line uses the same types.
+//! The requests and responses of the routes that erase. The command line uses the same types.
 
-use hourmark_model::domain::Window;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The most ranges of one [`EraseRequest`].
@@ -42,7 +40,7 @@ pub struct EraseResponse {
     pub apps: u64,
     /// The number of erased hours with events, summed over all apps.
     pub hours: u64,
-    /// The number of events in these hours, including quarantined events.
+    /// The number of events in these hours, including quarantined events. A sampled event counts once, whatever its weight.
     pub events: u64,
     /// Whether this was a dry run, which erases nothing.
     pub dry_run: bool,
@@ -54,33 +52,4 @@ pub struct EraseResponse {
     /// The nodes that have not confirmed the erasure. Until these nodes catch up, their `local` queries without `after`
     /// may return erased data.
     pub pending_nodes: Vec<u64>,
-}
-
-/// The settings that can change while a cluster runs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Settings {
-    /// How long an hour is kept after it ends: a whole number of hours or days, or `forever`.
-    #[schema(example = "400d")]
-    pub retention: String,
-    /// The retention for apps whose names start with a prefix. If several prefixes match, the longest one wins.
-    /// It is required even if it is empty, so that a request cannot delete these rules by accident.
-    #[schema(example = json!({"staging-": "7d"}))]
-    pub retention_by_prefix: BTreeMap<String, String>,
-    /// The time resolution. With `15m`, hours that get their first event after the change also have 15-minute windows.
-    /// If a request omits this field, the resolution stays unchanged.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub window: Option<Window>,
-    /// The number of times that the settings have changed. A request with an outdated revision is rejected.
-    pub revision: Option<u64>,
-}
-
-/// The new settings, and the data that expired because of them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SettingsChange {
-    /// The new settings.
-    pub settings: Settings,
-    /// The data that the new settings erased, or would erase in a dry run.
-    pub expired: EraseResponse,
 }

@@ -7,6 +7,7 @@ mod access;
 mod admin;
 pub mod csv;
 mod erasures;
+mod settings;
 
 pub use access::{
     AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
@@ -16,4 +17,5 @@ pub use admin::{
     ClusterResponse, Digest, DigestResponse, NodeChange, NodeResponse, NodeState, PartitionResponse,
     QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,
 };
-pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, Settings, SettingsChange};
+pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX};
+pub use settings::{ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};

@@ -23,7 +23,8 @@ use attempt::{Cause, Reply, attempt, attempt_download};
 use bytes::Bytes;
 use error::in_seconds;
 use hourmark_api::SecurityResponse;
-use hourmark_model::format::Token;
+use hourmark_model::domain::Event;
+use hourmark_model::format::{Batch, BatchBuilder, Token};
 use reqwest::{RequestBuilder, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -106,6 +107,24 @@ pub struct Events<'a> {
     pub sequence: u64,
     /// How many rejected lines the answer may list.
     pub errors_max: usize,
+}
+
+impl<'a> Events<'a> {
+    /// Encodes events with their routes, outcomes and weights as a binary batch. The app of each event must be valid.
+    pub fn batch<'e>(producer: &'a str, sequence: u64, events: impl IntoIterator<Item = Event<'e>>) -> Events<'a> {
+        let mut builder = BatchBuilder::default();
+        events.into_iter().for_each(|event| builder.add_event(&event));
+        let body = builder.finish();
+        Events { media_type: batch_media_type(&body), body, encoding: None, producer, sequence, errors_max: 100 }
+    }
+}
+
+/// Returns the media type of an encoded batch.
+///
+/// A batch with details has a type of its own. A node that is too old for it returns `unsupported_media_type`, and the sequence number
+/// stays unused. Under the other type, that node would use the number up for an invalid batch.
+pub fn batch_media_type(batch: &[u8]) -> &'static str {
+    if Batch::has_details(batch) { "application/vnd.hourmark.batch.v2" } else { "application/vnd.hourmark.batch" }
 }
 
 /// The answer to events, which are then on disk on a majority of the replicas.

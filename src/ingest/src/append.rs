@@ -29,6 +29,12 @@ pub trait Append: Send + Sync + 'static {
         false
     }
 
+    /// Whether all replicas of the log can store routes, outcomes and weights. If not, routes and outcomes are dropped, and requests
+    /// with weights are rejected.
+    fn stores_details(&self) -> bool {
+        false
+    }
+
     /// Appends an entry at the partition's leader, on whichever node, and returns the answer of the state machine
     /// ([`hourmark_model::domain::DedupResults`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
     /// bytes until the deadline; an entry counts once however often it is appended.

@@ -1,4 +1,4 @@
-//! Turns the body of a request into a receipt: parses its events, sends each partition its part, and adds up the outcomes.
+//! Turns a request into a receipt: reads its events from a [`Source`], sends each partition its part, and adds up the outcomes.
 //!
 //! **What a receipt promises.** Every event in `accepted` is fsynced on a majority of its partition's replicas and counts once. Every
 //! event in `duplicate` was counted before. Without a receipt the outcome is unknown: some, all or none of the events may count. The
@@ -12,8 +12,10 @@
 
 mod body_identity;
 mod delivery;
+mod source;
 mod translate;
 
+pub use source::{BodyHash, Source};
 pub use translate::{Declared, Sent, Translation};
 
 use super::admission::{Admission, Overloaded, Permit};
@@ -21,7 +23,7 @@ use super::append::{Append, AppendError};
 use super::batcher::Batcher;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
-use super::request::{BatchTooLarge, Request};
+use super::request::{BatchTooLarge, Request, partition_of};
 use super::{authorization, body};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -30,15 +32,23 @@ use hourmark_auth::{Denied, Workers};
 use hourmark_metrics::{IngestMetrics, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::Token;
-use hourmark_readers::{Encoding, Expired, Rejections};
+use hourmark_readers::{Encoding, Expired, Rejections, Sink};
+use source::{Hashing, Native};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::Xxh3Default;
 
 /// Bodies up to this size are read on the async thread: 32 KiB are 400 events, some 50 µs.
 const INLINE_BYTES_MAX: usize = 32 * 1024;
+
+/// Why a request with weights is rejected during a rolling upgrade.
+const WEIGHTS_UNSUPPORTED: &str = "it has weights, which require feature level 5, and nothing was stored: run \
+                                   `hourmark status` to find the nodes that need an upgrade";
+
+/// The warning for a request that fits into its batches only without routes and outcomes.
+pub const DETAILS_DROPPED: &str = "routes and outcomes were not stored: the request is too large with them, so its \
+                                   events count only for their apps. Send smaller requests to keep them";
 
 /// The limits of ingestion.
 #[derive(Debug, Clone)]
@@ -72,6 +82,16 @@ impl Default for Settings {
     }
 }
 
+/// The events of a request, and how they count.
+pub struct Submission {
+    /// The events.
+    pub source: Arc<dyn Source>,
+    /// The identity under which a retry is recognized. Without one, the events of a retry count again.
+    pub producer: Option<(ProducerId, Sequence)>,
+    /// Whether none of the events may count if one record is rejected.
+    pub is_strict: bool,
+}
+
 /// The outcome of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Receipt {
@@ -103,7 +123,7 @@ pub enum Error {
     /// No reader takes the body; nothing was stored.
     #[error("cannot read the body: {0}")]
     Unread(String),
-    /// The body is of a kind that nodes do not read, or not of the kind that it is declared to be; nothing was stored.
+    /// The body is of a kind that this cluster does not read, or not of the kind that it is declared to be; nothing was stored.
     #[error("cannot read the body: {0}")]
     Unsupported(String),
     /// The sequence was used for another body; nothing of this one was stored.
@@ -194,21 +214,28 @@ impl Intake {
         &self.shared.metrics
     }
 
-    /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the body.
+    /// Like [`Intake::submit`] for a body in the native format or a binary batch.
     pub async fn accept(
         &self,
         body: Body,
         producer: Option<(ProducerId, Sequence)>,
         permit: Permit,
     ) -> Result<Receipt, Error> {
+        let (Body { format, bytes, is_strict, .. }, permit) = self.decompress(body, permit).await?;
+        let source = Arc::new(Native { format, bytes, weight_field: None });
+        self.submit(Submission { source, producer, is_strict }, permit).await
+    }
+
+    /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the source.
+    pub async fn submit(&self, submission: Submission, permit: Permit) -> Result<Receipt, Error> {
+        let Submission { source, producer, is_strict } = submission;
         let deadline = Instant::now() + self.shared.settings.deadline;
         let limits = self.time_limits();
-        let (body, permit) = self.decompress(body, permit).await?;
-        let delivery = Delivery { intake: self, deadline, permit: Arc::new(permit) };
+        let delivery = Delivery { intake: self, is_strict, deadline, permit: Arc::new(permit) };
         let mut receipt = match producer {
-            None => delivery.deliver_anonymous(body, limits).await?,
+            None => delivery.deliver_anonymous(source, limits).await?,
             // Boxed, because it is large and many requests have no identity.
-            Some(producer) => Box::pin(delivery.deliver_identified(body, limits, producer)).await?,
+            Some(producer) => Box::pin(delivery.deliver_identified(source, limits, producer)).await?,
         };
         let metrics = &self.shared.metrics;
         metrics.accepted.inc_by(receipt.accepted);
@@ -237,22 +264,23 @@ impl Intake {
         .await
     }
 
-    /// Reads and hashes a decompressed body, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
+    /// Reads and hashes a source, off the async threads if it is larger than [`INLINE_BYTES_MAX`].
     async fn read(
         &self,
-        body: Body,
+        source: Arc<dyn Source>,
+        hashing: Hashing,
         limits: TimeLimits,
         slots: Arc<[PartitionId]>,
         permit: &Arc<Permit>,
-    ) -> Result<(Request, u64), BatchTooLarge> {
-        if body.bytes.len() <= INLINE_BYTES_MAX {
-            return self.shared.read(&body, limits, &slots, permit);
+    ) -> Result<(Request, u64), Error> {
+        if source.bytes() <= INLINE_BYTES_MAX {
+            return self.shared.read(&*source, hashing, limits, &slots, permit);
         }
         let shared = self.shared.clone();
         Box::pin(async {
             let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
             let permit = permit.clone();
-            worker.run(move || shared.read(&body, limits, &slots, &permit)).await
+            worker.run(move || shared.read(&*source, hashing, limits, &slots, &permit)).await
         })
         .await
     }
@@ -295,23 +323,42 @@ impl Shared {
 
     fn read(
         &self,
-        body: &Body,
+        source: &dyn Source,
+        hashing: Hashing,
         limits: TimeLimits,
         slots: &[PartitionId],
         permit: &Permit,
-    ) -> Result<(Request, u64), BatchTooLarge> {
-        assert_eq!(body.encoding, Encoding::Identity, "only a decompressed body can be read");
-        let mut hasher = Xxh3Default::new();
-        let on_block = &mut |block: &[u8]| hasher.update(block);
+    ) -> Result<(Request, u64), Error> {
         let expiry = self.append.expiry();
-        let expired = Expired::by(expiry.as_deref());
-        let request = self
-            .builders
-            .with(|builder| Request::read_with(builder, &body.bytes, body.format, limits, expired, slots, on_block))?;
+        let partition_of = partition_of(slots);
+        // Returns `None` if weights were dropped, which would make the counts wrong.
+        let attempt = |keeps_details: bool| {
+            self.builders.with(|builder| -> Result<Option<(Request, u64)>, Error> {
+                let mut hash = BodyHash::new(hashing);
+                let mut sink = Sink::new(builder, limits, Expired::by(expiry.as_deref()), &partition_of);
+                if !keeps_details {
+                    sink.drop_details();
+                }
+                source.read(&mut sink, &mut hash)?;
+                if sink.has_dropped_weights() {
+                    return Ok(None);
+                }
+                Ok(Some((Request::finish(sink)?, hash.digest())))
+            })
+        };
+        let stores_details = self.append.stores_details();
+        let (request, hash) = match attempt(stores_details) {
+            // Versions that ignored routes and outcomes accepted such a request, so its sender must keep working.
+            Err(Error::BatchTooLarge(too_large)) if stores_details => {
+                let (mut request, hash) = attempt(false)?.ok_or(too_large)?;
+                request.rejections.warnings.push(DETAILS_DROPPED.to_owned());
+                (request, hash)
+            }
+            read => read?.ok_or_else(|| Error::Unsupported(WEIGHTS_UNSUPPORTED.to_owned()))?,
+        };
         // Counted here, because the client may hang up or be rejected before it gets a receipt.
         permit.allowance().count_rejected_lines(request.rejections.count);
-        hasher.update(body.format.hash_suffix());
-        Ok((request, hasher.digest()))
+        Ok((request, hash))
     }
 }
 

@@ -1,14 +1,13 @@
 //! The write path: parses the events of a request, makes them durable, and returns a receipt.
 //!
 //! ```text
-//!  request ─▶ admission ─▶ body ─────▶ request ───────▶ intake ─────────▶ batcher ─────────▶ Append
-//!             reserves     decompress  one batch for    home partition    one log entry for  the replicated
-//!             memory                   each partition   first             many requests      log
+//!  request ─▶ admission ─▶ body ─────▶ source ─▶ sink ──────────▶ intake ─────────▶ batcher ─────────▶ Append
+//!             reserves     decompress  parses    one batch for    home partition    one log entry for  the replicated
+//!             memory                   events    each partition   first             many requests      log
 //! ```
 //!
-//! Start at [`Intake::accept`]. The crate knows neither HTTP nor Raft: `hourmark-server` provides `POST /v1/events`, and `hourmark-node`
-//! implements [`Append`]. The parsers are in [`hourmark_readers`]. A body that is not in the native format, such as CSV, is converted to a
-//! batch first and then takes the same path.
+//! Start at [`Intake::submit`], through which the events of every format and protocol enter. The crate knows neither HTTP nor Raft:
+//! `hourmark-server` provides `POST /v1/events`, and `hourmark-node` implements [`Append`]. The parsers are in [`hourmark_readers`].
 //!
 //! An invalid line is rejected on its own. A request that exceeds a limit is rejected as a whole, as early as possible. [`intake`]
 //! describes what a receipt promises.
@@ -29,5 +28,5 @@ pub use append::{Append, AppendError};
 pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError};
 pub use buffers::POOLED_BYTES_MIN;
-pub use intake::{Error, Intake, Receipt, Settings};
+pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use request::{BatchTooLarge, PartitionEvents, Request};

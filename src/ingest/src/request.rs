@@ -3,10 +3,8 @@
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{EventTime, TimeLimits, slot_of};
-use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder};
-use hourmark_readers::TextReader;
-use hourmark_readers::ndjson::check_time;
-use hourmark_readers::{Expired, Format, Reason, Rejections};
+use hourmark_model::format::{BATCH_BYTES_MAX, Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_readers::{Expired, Format, Rejections, Sink, TextReader};
 use std::collections::BTreeSet;
 
 /// The events of one request that go to one partition.
@@ -66,7 +64,9 @@ impl Request {
 
 /// A request has more events for one partition than a batch may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the events for one partition need {bytes} bytes, but the limit is {BATCH_BYTES_MAX}")]
+#[error(
+    "the events for one partition need {bytes} bytes, but the limit is {BATCH_BYTES_MAX}, or {WEIGHTED_BATCH_BYTES_MAX} with weights"
+)]
 pub struct BatchTooLarge {
     /// The size of their batch.
     pub bytes: usize,
@@ -99,75 +99,55 @@ impl Request {
         slots: &[PartitionId],
         on_block: &mut dyn FnMut(&[u8]),
     ) -> Result<Request, BatchTooLarge> {
-        builder.clear();
-        let partition_of = |app_id: &str| slots[usize::from(slot_of(app_id))].0;
-        let (batches, rejections) = match format {
-            Format::Lines => {
-                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_lines(body);
-                (builder.finish_by(partition_of), rejections)
-            }
-            Format::Json => {
-                let rejections = TextReader::new(builder, limits, on_block).rejecting(expired).read_json(body);
-                (builder.finish_by(partition_of), rejections)
-            }
-            Format::Batch if body.len() > BATCH_BYTES_MAX => return Err(BatchTooLarge { bytes: body.len() }),
-            Format::Batch => {
-                on_block(body);
-                read_batch(body, limits, expired, partition_of)
-            }
-        };
-        if let Some((_, _, batch)) = batches.iter().find(|(_, _, batch)| batch.len() > BATCH_BYTES_MAX) {
-            return Err(BatchTooLarge { bytes: batch.len() });
-        }
+        let partition_of = partition_of(slots);
+        let mut sink = Sink::new(builder, limits, expired, &partition_of);
+        read_body(body, format, None, &mut sink, on_block)?;
+        Request::finish(sink)
+    }
+
+    /// Encodes the events that a sink has accepted.
+    pub(crate) fn finish(sink: Sink<'_>) -> Result<Request, BatchTooLarge> {
+        let (batches, rejections) = sink.finish();
+        batches.iter().try_for_each(|(_, _, batch)| check_size(batch))?;
         let of = |(partition, events, batch)| PartitionEvents { partition: PartitionId(partition), events, batch };
         Ok(Request { partitions: batches.into_iter().map(of).collect(), rejections })
     }
 }
 
-/// Partition, number of events, batch.
-type Batches = Vec<(u16, u32, Bytes)>;
-
-/// The result for a body that is refused as a whole.
-fn rejected(reason: Reason) -> (Batches, Rejections) {
-    let mut rejections = Rejections::default();
-    rejections.add(1, reason, "");
-    (Vec::new(), rejections)
+/// Returns the function that gives the partition of an app. `slots`: the partition of each slot.
+pub(crate) fn partition_of(slots: &[PartitionId]) -> impl Fn(&str) -> u16 {
+    move |app_id: &str| slots[usize::from(slot_of(app_id))].0
 }
 
-/// Checks a batch that a client has made. A refused event is listed by its position in the batch, from 1.
-fn read_batch(
+/// Reads a decompressed body into a sink. For `on_block`, see [`Request::read_with`].
+pub(crate) fn read_body(
     body: &[u8],
-    limits: TimeLimits,
-    expired: Expired<'_>,
-    partition_of: impl Fn(&str) -> u16,
-) -> (Batches, Rejections) {
-    if body.is_empty() {
-        return (Vec::new(), Rejections::default());
-    }
-    let Ok(batch) = Batch::decode(body) else { return rejected(Reason::InvalidBatch) };
-    if batch.times().all(|time| check_time(&limits, time.0).is_ok() && !expired.may_contain(time)) {
-        return (batch.split_by(partition_of, |_, _| true), Rejections::default());
-    }
-    let rejection = |app: &str, time: EventTime| {
-        check_time(&limits, time.0).err().or(expired.contains(app.as_bytes(), time).then_some(Reason::Expired))
-    };
-    let (mut rejections, mut number) = (Rejections::default(), 0);
-    batch.for_each_app(|app, events| {
-        for (time, _) in events {
-            number += 1;
-            if let Some(reason) = rejection(app, *time) {
-                rejections.add(number, reason, app);
-            }
+    format: Format,
+    weight_field: Option<&str>,
+    sink: &mut Sink<'_>,
+    on_block: &mut dyn FnMut(&[u8]),
+) -> Result<(), BatchTooLarge> {
+    match format {
+        Format::Lines => TextReader::new(sink, weight_field, on_block).read_lines(body),
+        Format::Json => TextReader::new(sink, weight_field, on_block).read_json(body),
+        Format::Batch => {
+            check_size(body)?;
+            on_block(body);
+            sink.push_batch(body);
         }
-    });
-    (batch.split_by(partition_of, |app, time| rejection(app, time).is_none()), rejections)
+    }
+    Ok(())
+}
+
+pub(crate) fn check_size(batch: &[u8]) -> Result<(), BatchTooLarge> {
+    if batch.len() > Batch::bytes_max(batch) { Err(BatchTooLarge { bytes: batch.len() }) } else { Ok(()) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use hourmark_model::domain::{EventTime, ResponseTime, SLOTS};
-    use hourmark_readers::REJECTIONS_LISTED_MAX;
+    use hourmark_readers::{REJECTIONS_LISTED_MAX, Reason};
 
     fn line(app_id: &str, time: u64, response_time: u64) -> String {
         let time = EventTime(time);

@@ -10,7 +10,7 @@ use hourmark_metrics::Level;
 use hourmark_model::domain::{DedupResult, DedupResults, Identity, SLOTS, TimeLimits};
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -59,6 +59,8 @@ pub struct FakeLog {
     partitions: Mutex<BTreeMap<PartitionId, Partition>>,
     /// How long an append takes, in microseconds.
     pub latency_us: AtomicU64,
+    /// Whether some replicas are too old for routes, outcomes and weights.
+    pub is_upgrading: AtomicBool,
 }
 
 /// The number of partitions of a [`FakeLog`].
@@ -83,6 +85,24 @@ impl FakeLog {
             }
         }
         events
+    }
+
+    /// The route, the status and the weight of each event that counts and is in a batch with details, sorted.
+    pub fn details(&self) -> Vec<(String, Option<u16>, u16)> {
+        let mut all = Vec::new();
+        for entry in self.lock().values().flat_map(|partition| &partition.entries) {
+            for part in entry.parts.iter().filter(|part| part.events > 0) {
+                let batch = Batch::decode(&part.batch).expect("ingestion appends valid batches");
+                batch.for_each_app_with_details(|_, _, details| {
+                    for detail in details {
+                        let route = (detail.route as usize).checked_sub(1).map_or("", |place| batch.routes()[place]);
+                        all.push((route.to_owned(), detail.outcome.status(), detail.weight.get()));
+                    }
+                });
+            }
+        }
+        all.sort_unstable();
+        all
     }
 
     /// Appends that came in at all partitions.
@@ -138,6 +158,10 @@ impl Partition {
 impl Append for FakeLog {
     fn identifies_bodies(&self) -> bool {
         true
+    }
+
+    fn stores_details(&self) -> bool {
+        !self.is_upgrading.load(Ordering::Relaxed)
     }
 
     fn slots(&self) -> Arc<[PartitionId]> {

@@ -70,20 +70,37 @@ pub struct PartitionGauges {
     pub quarantined: u64,
 }
 
-/// Shows the figures of the last call of [`GaugeCollector::show`].
+/// The minutes that this node's replica of a partition stores.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MinuteGauges {
+    /// Their estimated bytes on disk.
+    pub bytes: u64,
+    /// The start of the oldest hour that has minutes, in seconds since the Unix epoch; `None` if there are none.
+    pub start_seconds: Option<u64>,
+}
+
+/// Shows the values of the last calls of [`GaugeCollector::show`] and [`GaugeCollector::show_minutes`].
 #[derive(Debug, Clone, Default)]
-pub struct GaugeCollector(Arc<Mutex<Gauges>>);
+pub struct GaugeCollector {
+    gauges: Arc<Mutex<Gauges>>,
+    minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
+}
 
 impl GaugeCollector {
     /// Replaces the figures.
     pub fn show(&self, figures: Gauges) {
-        *lock(&self.0) = figures;
+        *lock(&self.gauges) = figures;
+    }
+
+    /// Replaces the stored minutes, by partition.
+    pub fn show_minutes(&self, minutes: BTreeMap<u16, MinuteGauges>) {
+        *lock(&self.minutes) = minutes;
     }
 }
 
 impl Collector for GaugeCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let figures = lock(&self.0).clone();
+        let figures = lock(&self.gauges).clone();
         for (name, unit, help, value) in NODE_GAUGES {
             if let Some(value) = value(&figures) {
                 ConstGauge::new(value).encode(encoder.encode_descriptor(
@@ -126,6 +143,15 @@ impl Collector for GaugeCollector {
             let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
             for (partition, figures) in &figures.partitions {
                 encode_labelled(&mut family, *partition, figure(figures))?;
+            }
+        }
+        let minutes = lock(&self.minutes).clone();
+        for (name, unit, help, value) in MINUTE_GAUGES {
+            let mut family = encoder.encode_descriptor(name, help, Some(&unit), MetricType::Gauge)?;
+            for (partition, gauges) in &minutes {
+                if let Some(value) = value(gauges) {
+                    encode_labelled(&mut family, *partition, value as f64)?;
+                }
             }
         }
         Ok(())
@@ -200,6 +226,25 @@ const PARTITION_GAUGES: [PartitionGauge; 9] = [
         |figures| figures.lag_ms as f64 / 1e3,
     ),
     ("partition_quarantined", None, "Quarantined entries in the partition", |figures| figures.quarantined as f64),
+];
+
+type MinuteGauge = (&'static str, Unit, &'static str, fn(&MinuteGauges) -> Option<u64>);
+
+/// The gauges of each partition of which this node has a replica.
+const MINUTE_GAUGES: [MinuteGauge; 2] = [
+    (
+        "partition_minute_rollups",
+        Unit::Bytes,
+        "Estimated disk space of the stored minutes. Each partition may use an equal share of `minute_disk_max`",
+        |gauges| Some(gauges.bytes),
+    ),
+    (
+        "partition_minute_rollups_start_timestamp",
+        Unit::Seconds,
+        "Unix time at which the oldest hour with minutes starts, if there is one. The disk budget can make it more recent \
+         than `minute_retention` allows",
+        |gauges| gauges.start_seconds,
+    ),
 ];
 
 fn encode_labelled(family: &mut MetricEncoder<'_>, partition: u16, figure: f64) -> fmt::Result {

@@ -14,7 +14,7 @@ mod rejections;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;
-pub use gauges::{GaugeCollector, Gauges, MemberGauges, PartitionGauges};
+pub use gauges::{GaugeCollector, Gauges, MemberGauges, MinuteGauges, PartitionGauges};
 pub use overload::{Overload, Resource};
 pub use rejections::RejectionCounts;
 
@@ -347,14 +347,17 @@ mod tests {
         ("Security", &["access"]),
     ];
 
-    fn with_every_series() -> Gauges {
-        Gauges {
+    fn with_every_series() -> Metrics {
+        let metrics = Metrics::new();
+        metrics.board.show(Gauges {
             memory_bytes: Some(0),
             disk_free_bytes: Some(0),
             members: [(1, MemberGauges::default())].into(),
             partitions: [(0, PartitionGauges::default())].into(),
             ..Gauges::default()
-        }
+        });
+        metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
+        metrics
     }
 
     /// Converts the lines of one metric, starting after `# HELP `, to a row of the table.
@@ -371,9 +374,7 @@ mod tests {
     #[test]
     fn reference_table_equals_the_registry() {
         const HEADER: &str = "| Metric | Type | Description |\n|---|---|---|\n";
-        let metrics = Metrics::new();
-        metrics.board.show(with_every_series());
-        let text = metrics.text(Exposition::Prometheus);
+        let text = with_every_series().text(Exposition::Prometheus);
         let mut rows: Vec<String> = text.split("# HELP ").skip(1).map(table_row).collect();
         let mut table = HEADER.to_owned();
         for (heading, words) in SECTIONS {
@@ -397,17 +398,16 @@ mod tests {
 
     #[test]
     fn metrics_that_the_documentation_names_exist() {
-        let metrics = Metrics::new();
-        metrics.board.show(with_every_series());
-        let text = metrics.text(Exposition::Prometheus);
+        let text = with_every_series().text(Exposition::Prometheus);
         let is_of_a_name = |letter: char| letter == '_' || letter.is_ascii_alphanumeric();
         let mut found = 0;
         let manual = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
         let sections = ["start", "guides", "operations", "reference"];
         for page in sections.iter().flat_map(|section| std::fs::read_dir(manual.join(section)).unwrap()) {
             let path = page.unwrap().path();
-            // The page on Grafana names the metrics of apps, and is held against a scrape of them.
-            if path.extension().is_none_or(|kind| kind != "md") || path.ends_with("grafana.md") {
+            // These pages name the metrics of apps, and are checked against the PromQL API.
+            let is_about_apps = path.ends_with("grafana.md") || path.ends_with("alerting.md");
+            if path.extension().is_none_or(|kind| kind != "md") || is_about_apps {
                 continue;
             }
             let page = std::fs::read_to_string(&path).unwrap();

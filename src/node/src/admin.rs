@@ -7,11 +7,12 @@ use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
 use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
-use hourmark_metrics::{Gauges, MemberGauges, PartitionGauges};
+use hourmark_metrics::{Gauges, MemberGauges, MinuteGauges, PartitionGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
 use hourmark_store::{Account, PartitionState, Store};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -143,6 +144,15 @@ impl Source for NodeSource {
 
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String {
         self.query.scrape(prefix, apps_max).await
+    }
+
+    fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {
+        let partitions = self.store.partitions().into_iter().map(|partition| {
+            let stored = partition.minutes();
+            let start_seconds = stored.first.map(|hour| hour.start().0 / 1000);
+            (partition.id().0, MinuteGauges { bytes: stored.bytes, start_seconds })
+        });
+        partitions.collect()
     }
 
     async fn figures(&self) -> Gauges {

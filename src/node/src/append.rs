@@ -7,7 +7,7 @@ use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::Expiry;
-use hourmark_model::format::LEVEL_BODY_IDENTITIES;
+use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -34,6 +34,10 @@ impl Append for ClusterAppend {
 
     fn identifies_bodies(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_BODY_IDENTITIES
+    }
+
+    fn stores_details(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_BREAKDOWNS
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {

@@ -8,12 +8,12 @@ use cluster::label::NodeLabel;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::join_all;
 use hourmark_model::domain::{
-    DedupResult, DedupResults, EventTime, Expiry, Identity, ProducerId, Retention, Selection, Sequence, TimeLimits,
-    Window,
+    DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, Selection,
+    Sequence, TimeLimits, Window,
 };
-use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, LEVEL_COMMANDS, LEVEL_SCANS};
+use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS};
 use hourmark_query::Conditions as _;
-use hourmark_server::admin::{CommandError, Eraser, Outcome};
+use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
 use hourmark_server::http;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -184,27 +184,45 @@ impl Eraser for Commands {
         window: Option<Window>,
         base: Option<u64>,
     ) -> Result<(u64, Window), CommandError> {
-        self.check_level(if window == Some(Window::Quarter) { LEVEL_SCANS } else { LEVEL_COMMANDS })?;
+        let (revision, window, _) = self.set_with_minutes(retention, window, MinuteChange::default(), base).await?;
+        Ok((revision, window))
+    }
+
+    fn minutes(&self) -> Option<MinuteRetention> {
+        self.settings.minutes()
+    }
+
+    async fn set_with_minutes(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        minutes: MinuteChange,
+        base: Option<u64>,
+    ) -> Result<(u64, Window, MinuteRetention), CommandError> {
+        self.check_level(match window {
+            _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
+            Some(Window::Quarter) => LEVEL_SCANS,
+            _ => LEVEL_COMMANDS,
+        })?;
+        let is_complete = window.is_some() && minutes.hours.is_some() && minutes.bytes_max.is_some();
         let deadline = Instant::now() + APPEND_TIMEOUT;
         loop {
-            let (revision, current) =
-                self.settings.get().map(|(expiry, window)| (expiry.revision, window)).unwrap_or_default();
-            // The window stays as the revision has it that is replaced, so this node has to know that one.
-            if base > Some(revision) && window.is_none() {
+            let current = self.settings.get().unwrap_or_default();
+            let revision = current.expiry.revision;
+            // Omitted settings keep their values from the revision that is replaced, so this node has to know that revision.
+            if base > Some(revision) && !is_complete {
                 if Instant::now() > deadline {
                     return Err(CommandError::Conflict);
                 }
                 sleep(CONFLICT_PAUSE).await;
                 continue;
             }
-            let (known, window) = (base.unwrap_or(revision), window.unwrap_or(current));
-            match self
-                .cluster
-                .change_settings(known, current_settings::encode(retention, window), deadline)
-                .await
-                .map_err(not_appended)?
-            {
-                Some(revision) => return Ok((revision, window)),
+            let window = window.unwrap_or(current.window);
+            let minutes = minutes.applied_to(current.minutes);
+            let settings = current_settings::encode(retention, window, minutes);
+            let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
+            match changed.map_err(not_appended)? {
+                Some(revision) => return Ok((revision, window, minutes)),
                 None if base.is_some() || Instant::now() > deadline => return Err(CommandError::Conflict),
                 None => sleep(CONFLICT_PAUSE).await,
             }

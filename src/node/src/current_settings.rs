@@ -1,17 +1,31 @@
 //! The cluster's changeable settings: a sealed layout (CRC32C) in postcard. Version 1 is a [`Retention`], and stands for windows of an
-//! hour. Version 2, from feature level 3 on, has a [`Window`] behind it.
+//! hour. Version 2, from feature level 3 on, has a [`Window`] behind it. Version 3, from feature level 5 on, adds a [`MinuteRetention`];
+//! the earlier versions stand for its default.
 
 use bytes::Bytes;
 use cluster::Cluster;
 use cluster::environment::{Environment, lock};
-use hourmark_model::domain::{EventTime, Expiry, Retention, Window};
+use hourmark_model::domain::{EventTime, Expiry, Hour, MinuteRetention, Retention, Window};
 use hourmark_model::format;
-use hourmark_model::format::{LEVEL_SCANS, codec};
+use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_SCANS, codec};
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
 
+const LAYOUT: &str = "settings";
 const VERSION_OF_HOURS: u8 = 1;
-const VERSION: u8 = 2;
+const VERSION_WITH_WINDOW: u8 = 2;
+const VERSION: u8 = 3;
+
+/// The settings of one revision.
+#[derive(Clone, Default)]
+pub struct Revision {
+    /// The retention at the current hour, with the number of the revision.
+    pub expiry: Arc<Expiry>,
+    /// The window of new hours.
+    pub window: Window,
+    /// How long minutes are kept, once the cluster can store them.
+    pub minutes: MinuteRetention,
+}
 
 /// The settings by this node's copy of them, and what has expired by its clock. Cheap to clone.
 #[derive(Clone)]
@@ -19,7 +33,7 @@ pub struct CurrentSettings {
     cluster: Cluster,
     environment: Environment,
     /// Each request asks, so they are decoded only when something has changed.
-    last: Arc<Mutex<(Arc<Expiry>, Window)>>,
+    last: Arc<Mutex<Revision>>,
 }
 
 impl CurrentSettings {
@@ -30,16 +44,23 @@ impl CurrentSettings {
 
     /// The expiry now; `None` if the settings were never changed.
     pub fn expiry(&self) -> Option<Arc<Expiry>> {
-        self.get().map(|(expiry, _)| expiry)
+        self.get().map(|settings| settings.expiry)
     }
 
-    /// The expiry and the window of one revision.
-    pub fn get(&self) -> Option<(Arc<Expiry>, Window)> {
+    /// Returns how long minutes are kept; `None` until all nodes can store them.
+    pub fn minutes(&self) -> Option<MinuteRetention> {
+        self.has_breakdowns().then(|| self.get().map(|settings| settings.minutes).unwrap_or_default())
+    }
+
+    /// Returns all settings; `None` if they were never changed.
+    pub fn get(&self) -> Option<Revision> {
         let (revision, settings) = Some(self.cluster.changeable_settings()).filter(|(revision, _)| *revision > 0)?;
         let (now, mut last) = (self.now().hour(), lock(&self.last));
-        if (last.0.revision, last.0.now) != (revision, now) {
+        if (last.expiry.revision, last.expiry.now) != (revision, now) {
             match decode(&settings) {
-                Ok((retention, window)) => *last = (Arc::new(Expiry { revision, retention, now }), window),
+                Ok((retention, window, minutes)) => {
+                    *last = Revision { expiry: Arc::new(Expiry { revision, retention, now }), window, minutes };
+                }
                 Err(error) => self.environment.tasks.fail(error.to_string()),
             }
         }
@@ -53,27 +74,38 @@ impl Conditions for CurrentSettings {
     }
 
     fn window(&self) -> Window {
-        self.get().map(|(_, window)| window).unwrap_or_default()
+        self.get().map(|settings| settings.window).unwrap_or_default()
     }
 
     fn can_scan(&self) -> bool {
         self.cluster.feature_level() >= LEVEL_SCANS
     }
+
+    fn has_breakdowns(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_BREAKDOWNS
+    }
+
+    fn minutes_from(&self) -> Option<Hour> {
+        self.minutes()?.first_hour(self.now().hour())
+    }
 }
 
 /// Writes the settings in the oldest version that has them.
-pub fn encode(retention: &Retention, window: Window) -> Bytes {
+pub fn encode(retention: &Retention, window: Window, minutes: MinuteRetention) -> Bytes {
     match window {
+        _ if minutes != MinuteRetention::default() => codec::seal_value(VERSION, &(retention, window, minutes)),
         Window::Hour => codec::seal_value(VERSION_OF_HOURS, retention),
-        Window::Quarter => codec::seal_value(VERSION, &(retention, window)),
+        Window::Quarter => codec::seal_value(VERSION_WITH_WINDOW, &(retention, window)),
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<(Retention, Window), format::Error> {
-    match bytes.first() {
-        Some(&VERSION_OF_HOURS) => Ok((codec::open("settings", VERSION_OF_HOURS, bytes)?.last_value()?, Window::Hour)),
-        _ => codec::open("settings", VERSION, bytes)?.last_value(),
-    }
+fn decode(bytes: &[u8]) -> Result<(Retention, Window, MinuteRetention), format::Error> {
+    let (retention, window): (Retention, Window) = match bytes.first() {
+        Some(&VERSION_OF_HOURS) => (codec::open(LAYOUT, VERSION_OF_HOURS, bytes)?.last_value()?, Window::Hour),
+        Some(&VERSION_WITH_WINDOW) => codec::open(LAYOUT, VERSION_WITH_WINDOW, bytes)?.last_value()?,
+        _ => return codec::open(LAYOUT, VERSION, bytes)?.last_value(),
+    };
+    Ok((retention, window, MinuteRetention::default()))
 }
 
 #[cfg(test)]
@@ -84,9 +116,13 @@ mod tests {
     #[test]
     fn layouts_never_change() {
         let retention = Retention([(String::new(), Some(9600)), ("staging-".to_owned(), None)].into());
-        for (name, window) in [("changeable-settings-v1", Window::Hour), ("changeable-settings-v2", Window::Quarter)] {
-            golden::check(name, &encode(&retention, window));
-            assert_eq!(decode(&golden::read(name)), Ok((retention.clone(), window)));
+        for (name, window, minutes) in [
+            ("changeable-settings-v1", Window::Hour, MinuteRetention::default()),
+            ("changeable-settings-v2", Window::Quarter, MinuteRetention::default()),
+            ("changeable-settings-v3", Window::Quarter, MinuteRetention { hours: 48, bytes_max: 1 << 30 }),
+        ] {
+            golden::check(name, &encode(&retention, window, minutes));
+            assert_eq!(decode(&golden::read(name)), Ok((retention.clone(), window, minutes)));
         }
     }
 }

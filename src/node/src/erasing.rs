@@ -1,4 +1,4 @@
-//! What a node does by itself about erasures: lets hours expire, sweeps erased rollups, and gets their bytes out of its files.
+//! What a node does by itself about erasures: lets hours and minutes expire, sweeps erased rollups, and gets their bytes out of its files.
 
 use super::commands::Commands;
 use super::current_settings::CurrentSettings;
@@ -8,8 +8,10 @@ use cluster::history::{self, Observation};
 use futures::future::join_all;
 use hourmark_metrics::RejectionCounts;
 use hourmark_model::domain::{Expiry, Hour, Selection};
-use hourmark_model::format::Command;
+use hourmark_model::format::{Command, MinuteLimits};
+use hourmark_query::Conditions as _;
 use hourmark_store::Store;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -31,6 +33,7 @@ const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_hours(24);
 const IDLE_APP_INTERVAL: Duration = Duration::from_hours(12);
 
 /// The parts of the node that this takes.
+#[derive(Clone)]
 pub struct ErasureTasks {
     pub cluster: Cluster,
     pub store: Store,
@@ -46,7 +49,36 @@ impl ErasureTasks {
         environment.tasks.spawn("sweep", sweep(self.store.clone(), self.rejections.clone()));
         environment.tasks.spawn("compaction", compact(self.store.clone(), self.settings.clone()));
         environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
+        environment.tasks.spawn("minute expiry", self.clone().expire_minutes());
         environment.tasks.spawn("expiry", self.expire());
+    }
+
+    /// Triggers a checkpoint in each partition that this node leads and whose minutes exceed their limits.
+    ///
+    /// Only a checkpoint expires minutes, and a partition without new events has none. The checkpoint of a settings change is not
+    /// enough either: its leader may not know the new settings yet.
+    async fn expire_minutes(self) {
+        let partitions = self.cluster.partitions().len();
+        // One checkpoint for each hour and each change of the limits is enough.
+        let mut applied = BTreeMap::new();
+        loop {
+            sleep(LOOK_INTERVAL).await;
+            let Some(retention) = self.settings.minutes() else { continue };
+            let now = self.settings.now().hour();
+            let limits = MinuteLimits::at(now, retention.share(partitions));
+            let led = self.cluster.leaderships().borrow().clone();
+            for id in led.into_keys() {
+                let is_exceeded = self.store.find(id).is_some_and(|state| state.minutes().exceed(limits));
+                if !is_exceeded || applied.get(&id) == Some(&(now, limits)) {
+                    continue;
+                }
+                // Every command is followed by a checkpoint. This one selects nothing.
+                match self.commands.give_to(id, Command::Count(Selection::Named(BTreeMap::new())), None).await {
+                    Ok(_) => _ = applied.insert(id, (now, limits)),
+                    Err(error) => tracing::debug!(%error, "cannot expire minutes at the moment"),
+                }
+            }
+        }
     }
 
     /// Gives the partitions that this node leads a command at each new hour, and for new settings.

@@ -13,6 +13,7 @@ mod commands;
 mod current_settings;
 mod erasing;
 mod exposure;
+mod feature_level;
 mod freshness;
 mod host;
 mod housekeeping;
@@ -168,6 +169,7 @@ impl Node {
             ClusterSettings::decode(&cluster.settings()).map_err(|error| Error::Failed(error.to_string()))?;
         let store = host.store_when_there_is_room(&settings).await;
         let store = store.map_err(|error| Error::Failed(format!("cannot open the store: {error}")))?;
+        feature_level::wait(&cluster).await;
         // From here on, partitions that this node leads are aggregated, and their logs are purged.
         let aggregation = start_aggregation(config, environment, &cluster, &store, settings, &metrics).await?;
         housekeeping::start(environment, &cluster, &store, &aggregation);
@@ -280,10 +282,11 @@ async fn start_aggregation(
     let bounds = hourmark_aggregate::Settings::new(settings.sketch(), lateness, config.checkpoint_interval)
         .within(config.checkpoints_bytes(), cluster.partitions().len());
     let (found, stored, current) = (cluster.clone(), store.clone(), CurrentSettings::new(cluster, environment));
+    let partitions = cluster.partitions().len();
     let find: hourmark_aggregate::FindPartition = Arc::new(move |id| {
         let (replica, state) = (found.replica(id)?, stored.find(id)?);
         let partition: Arc<dyn hourmark_aggregate::Partition> =
-            Arc::new(LedPartition { replica, state, settings: current.clone() });
+            Arc::new(LedPartition { replica, state, settings: current.clone(), partitions });
         #[cfg(feature = "planted-bugs")]
         let partition = planted::partition(partition);
         Some(partition)

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
 use hourmark_query::Conditions as _;
 use hourmark_store::PartitionState;
@@ -21,6 +21,8 @@ pub struct LedPartition {
     pub state: PartitionState,
     /// The cluster's settings.
     pub settings: CurrentSettings,
+    /// The number of partitions in the cluster. A node may have a replica of each.
+    pub partitions: usize,
 }
 
 #[async_trait]
@@ -66,6 +68,18 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn window(&self) -> Window {
         self.settings.window()
+    }
+
+    fn minute_retention(&self) -> Option<MinuteRetention> {
+        Some(self.settings.minutes()?.share(self.partitions))
+    }
+
+    fn minutes_from(&self) -> Hour {
+        self.state.minutes_from()
+    }
+
+    fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
+        Ok(self.state.reader().routes(app, day)?)
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

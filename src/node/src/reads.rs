@@ -8,8 +8,8 @@ use hourmark_aggregate::Aggregation;
 use hourmark_auth::Workers;
 use hourmark_model::domain::Hour;
 use hourmark_model::format::{
-    AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours, StoredScan,
-    StoredSummary,
+    AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps, StoredHours,
+    StoredSeries, StoredSummary,
 };
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
 use hourmark_store::{PartitionState, Store};
@@ -54,19 +54,40 @@ impl LeaderReads for OpenReads {
         selection: OpenSelection,
         deadline: Instant,
     ) -> Result<OpenWindows, ReadError> {
+        let after = self.pass_barrier(partition, deadline).await?;
+        let windows = self.aggregation.open_windows(partition, Some(after), selection, deadline).await;
+        windows.map_err(|error| self.read_error(partition, error))
+    }
+
+    async fn open_series(
+        &self,
+        partition: PartitionId,
+        selection: SeriesSelection,
+        deadline: Instant,
+    ) -> Result<Vec<OpenSeries>, ReadError> {
+        let after = self.pass_barrier(partition, deadline).await?;
+        let pages = self.aggregation.open_series(partition, Some(after), selection, deadline).await;
+        pages.map_err(|error| self.read_error(partition, error))
+    }
+}
+
+impl OpenReads {
+    async fn pass_barrier(&self, partition: PartitionId, deadline: Instant) -> Result<Offset, ReadError> {
         let replica = self.cluster.replica(partition).ok_or(ReadError::NoReplica)?;
-        let barrier = barrier(&replica, deadline).await.map_err(|error| match error {
+        barrier(&replica, deadline).await.map_err(|error| match error {
             cluster::ReadError::NotLeader => ReadError::NotLeader,
             error => ReadError::Unavailable(error.to_string()),
-        })?;
-        let windows = self.aggregation.open_windows(partition, Some(barrier), selection, deadline).await;
-        windows.map_err(|error| match error {
+        })
+    }
+
+    fn read_error(&self, partition: PartitionId, error: hourmark_aggregate::ReadError) -> ReadError {
+        match error {
             hourmark_aggregate::ReadError::Behind(time) => {
                 let events = self.store.find(partition).map_or(0, |state| state.figures().lag_events);
                 ReadError::behind(partition, events, time)
             }
             error => ReadError::Unavailable(error.to_string()),
-        })
+        }
     }
 }
 
@@ -136,9 +157,9 @@ impl StoredReads for StoreReads {
         page.map_err(|error| failed(&error))
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         let (reader, selection) = (self.find(partition)?.reader(), selection.clone());
-        self.scanners.run(None, move || reader.scan(&selection)).await.map_err(|error| failed(&error))
+        self.scanners.run(None, move || reader.series(&selection)).await.map_err(|error| failed(&error))
     }
 
     async fn wait_consumed(

@@ -3,6 +3,7 @@
 use crate::promql::PromqlError;
 use crate::read::replica::ReadError;
 use crate::response::as_of::AsOf;
+use hourmark_model::domain::Hour;
 use std::time::Duration;
 
 /// Why a question has no answer.
@@ -19,9 +20,9 @@ pub enum Error {
     /// The range has more hours with events than one summary may cover.
     #[error("the time range has more than {0} hours with events")]
     TooManyHours(u64),
-    /// A period of a scan begins or ends within an hour that has no quarters.
-    #[error("an hour in this time range has no 15-minute windows")]
-    Undivided,
+    /// A period of a scan begins or ends within this hour, which has no windows that fine.
+    #[error("the hour {0} has no minutes or 15-minute windows")]
+    Undivided(Hour),
     /// A parameter does not fit the windows that the question is answered in.
     #[error(transparent)]
     InvalidParameter(#[from] InvalidParameter),

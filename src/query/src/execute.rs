@@ -195,7 +195,8 @@ impl Query {
         }
     }
 
-    /// Adds the selected hours to `writer`, oldest first, and completes its answer.
+    /// Adds the selected hours to `writer`, oldest first, and completes its response. Hours without events of the writer's
+    /// outcome are skipped, and do not count toward `hours_max`.
     pub async fn hours(
         &self,
         selection: HourSelection,
@@ -207,17 +208,28 @@ impl Query {
         self.admit(consistency, source.deadline).await?;
         let (mut found, mut as_of) = (0, None);
         loop {
-            let missing = (hours_max - found).min(RESPONSE_HOURS_MAX);
-            let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: missing };
-            let (page, page_as_of) = self.read_hours(&source, rest).await?;
+            let missing = hours_max - found;
+            // Failures may be rare. Reading only as many hours as are missing could take a request for each hour.
+            let read_max =
+                if writer.outcome().is_some() { RESPONSE_HOURS_MAX } else { missing.min(RESPONSE_HOURS_MAX) };
+            let rest = HourSelection { app: app.clone(), hours: from..end, hours_max: read_max };
+            let (mut page, page_as_of) = self.read_hours(&source, rest).await?;
             if !page.is_known {
                 return Err(Error::NoEvents { is_known: false, as_of: page_as_of });
             }
             // Replicas only move forward, so the first page's state is the oldest: the whole answer is at least as new.
             as_of = as_of.or(page_as_of);
-            found += page.rows.len();
             from = page.rows.last().map_or(from, |last| Hour(last.hour.0 + 1));
-            let is_end = page.rows.is_empty() || !page.has_more;
+            let mut is_end = page.rows.is_empty() || !page.has_more;
+            if let Some(kind) = writer.outcome() {
+                page.rows.retain(|row| row.stored.rollup.part(kind).is_some());
+            }
+            if let Some(first_of_next_page) = page.rows.get(missing) {
+                from = first_of_next_page.hour;
+                is_end = false;
+                page.rows.truncate(missing);
+            }
+            found += page.rows.len();
             let is_short = page.rows.len() <= ROWS_PER_TURN;
             let write = move || {
                 page.rows.iter().for_each(|row| writer.add(row));
@@ -414,7 +426,7 @@ impl Query {
         match self.call_leader(source.partition, question, source.deadline).await? {
             LeaderResponse::Summary { is_known, hours, row } => {
                 let rollup = StoredRollup::decode(&row).map_err(|error| Error::Failed(error.to_string()))?.rollup;
-                Ok((Summary { hours, rollup }, is_known))
+                Ok((Summary { hours, rollup, has_overflow: false }, is_known))
             }
             LeaderResponse::TooManyHours => Err(Error::TooManyHours(hours_max)),
             other => Err(mismatch(&other)),
@@ -483,7 +495,7 @@ pub(crate) fn mismatch(answer: &LeaderResponse) -> Error {
         LeaderResponse::Summary { .. } | LeaderResponse::TooManyHours => "a summary",
         LeaderResponse::Apps(_) => "apps",
         LeaderResponse::Progress(_) => "progress",
-        LeaderResponse::Scan(_) => "a scan",
+        LeaderResponse::Scan(_) | LeaderResponse::Series(_) => "a scan",
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

@@ -10,13 +10,14 @@ use cluster_base::{Offset, PartitionId};
 use hourmark_auth::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
-    AppId, EventTime, Hour, QuarterHour, ResponseTime, Rollup, SketchConfig, Window, slot_of,
+    AppId, Event, EventTime, Hour, Minute, QuarterHour, ResponseTime, Rollup, Route, SketchConfig, Window, slot_of,
 };
 use hourmark_model::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenTable, OpenWindows, ScanSelection, Scanned, StoredApps,
-    StoredAt, StoredHours, StoredRollup, StoredScan, StoredSummary,
+    AppHours, AppSelection, Collector, Cursor, HourSelection, OpenSelection, OpenSeries, OpenTable, OpenWindows,
+    RouteFilter, SeriesPage, SeriesSelection, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSeries,
+    StoredSummary,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -47,6 +48,8 @@ struct State {
     /// The deltas of the checkpoint under way, if there is one.
     under_way: Option<Rows<Rollup>>,
     open: Rows<Rollup>,
+    /// The events of [`Fake::record_event`] by route and minute. They are stored immediately.
+    cells: Rows<BTreeMap<(Option<Route>, Minute), Rollup>>,
     /// Whether a checkpoint is applied between the next read of open windows and that of stored rows.
     checkpoint_between: bool,
     watermark_ms: u64,
@@ -72,6 +75,10 @@ pub struct Fake {
     pub window: Window,
     /// Whether all nodes support scans. Set it to `false` to imitate a rolling upgrade.
     pub can_scan: bool,
+    /// Whether all nodes support routes, outcomes and minutes.
+    pub has_breakdowns: bool,
+    /// The first hour that has minutes; `None`, the default, if the cluster keeps none.
+    pub minutes_from: Option<Hour>,
     /// Runs long computations. Replace it to observe or delay them.
     pub tasks: Tasks,
     /// The metrics that queries update.
@@ -95,6 +102,7 @@ impl Fake {
             stored: BTreeMap::new(),
             under_way: None,
             open: BTreeMap::new(),
+            cells: BTreeMap::new(),
             checkpoint_between: false,
             watermark_ms: 0,
             open_watermark_ms: 0,
@@ -110,6 +118,8 @@ impl Fake {
             now: EventTime(0),
             window: Window::Hour,
             can_scan: true,
+            has_breakdowns: true,
+            minutes_from: None,
             tasks: Tasks::new(Arc::new(ThreadPool::default())),
             metrics: Metrics::new(),
             settings: Settings { lateness: LATENESS, ..Settings::default() },
@@ -144,6 +154,21 @@ impl Fake {
         let mut state = self.state();
         let rollup = state.open.entry((app(name), quarter.hour())).or_default();
         rollup.record_in(Some(quarter.place()), [ResponseTime(ns)].into_iter(), 0, &self.settings.sketch);
+    }
+
+    /// Stores an event with all its fields, in its hour, its route and its minute.
+    pub fn record_event(&self, event: &Event<'_>) {
+        let (sketch, details, key) = (&self.settings.sketch, event.details, (app(event.app_id), event.time.hour()));
+        let mut rollup = Rollup::weighted(event.response_time, details.weight, details.outcome, false, sketch);
+        let mut route = String::new();
+        Route::write_name(details.method, details.route, &mut route);
+        let mut state = self.state();
+        let cells = state.cells.entry(key.clone()).or_default();
+        cells.entry((Route::new(&route), Minute::at(event.time))).or_default().merge(&rollup, sketch);
+        rollup.set_has_minutes(true);
+        let row = state.stored.entry(key).or_default();
+        row.rollup.merge(&rollup, sketch);
+        row.revision += 1;
     }
 
     /// Begins a checkpoint of the open windows.
@@ -217,22 +242,58 @@ impl Fake {
     fn scan_of<'a>(
         &self,
         rows: impl Iterator<Item = (&'a (AppId, Hour), &'a Rollup)>,
+        cells: &Rows<BTreeMap<(Option<Route>, Minute), Rollup>>,
         partition: PartitionId,
-        selection: &ScanSelection,
+        selection: &SeriesSelection,
         apps_max: usize,
-    ) -> Scanned {
-        let mut scanned = Scanned::default();
-        for ((app, hour), rollup) in rows {
-            if !self.is_of(partition, app) || !selection.apps.has(app.as_str()) || Some(app) <= selection.after.as_ref()
+    ) -> SeriesPage {
+        let is_selected = |(app, hour): &(AppId, Hour)| {
+            let is_done = selection.after.as_ref().is_some_and(|after| after.route.is_none() && *app <= after.app);
+            self.is_of(partition, app)
+                && selection.apps.has(app.as_str())
+                && selection.periods.has_hour(*hour)
+                && !is_done
+        };
+        let rows: Vec<_> = rows.filter(|(key, _)| is_selected(key)).collect();
+        let apps: Vec<_> = rows.chunk_by(|one, next| one.0.0 == next.0.0).collect();
+        let mut collector = Collector::new(selection, &self.settings.sketch);
+        for rows in apps.iter().take(apps_max) {
+            let app = &rows[0].0.0;
+            let of_hour = |hour: Hour| cells.get(&(app.clone(), hour)).into_iter().flatten();
+            let routes: BTreeSet<_> = rows.iter().flat_map(|row| of_hour(row.0.1)).flat_map(|cell| &cell.0.0).collect();
+            if selection.routes != RouteFilter::Merged && routes.contains(&Route::other()) {
+                collector.note_overflow();
+            }
+            let series: Vec<Option<&Route>> = match &selection.routes {
+                RouteFilter::Merged => vec![None],
+                RouteFilter::One(route) => vec![Some(route)],
+                RouteFilter::Each => [None].into_iter().chain(routes.into_iter().map(Some)).collect(),
+            };
+            for (route, ((_, hour), whole)) in series.iter().flat_map(|route| rows.iter().map(move |row| (*route, row)))
             {
-                continue;
+                let name = route.filter(|_| selection.routes == RouteFilter::Each);
+                if selection.after.as_ref().is_some_and(|after| after.has_passed(app, name)) {
+                    continue;
+                }
+                let own = || of_hour(*hour).filter(|((own, _), _)| route.is_none() || own.as_ref() == route);
+                let mut of_route = Rollup::default();
+                own().for_each(|(_, rollup)| of_route.merge(rollup, &self.settings.sketch));
+                of_route.set_has_minutes(true);
+                let rollup = if route.is_some() { &of_route } else { *whole };
+                let minutes_from = self.minutes_from.unwrap_or(Hour(u32::MAX));
+                if rollup.count() > 0 && collector.add_hour(app, name, *hour, rollup, minutes_from).is_some() {
+                    own().for_each(|((_, minute), rollup)| collector.add_minute(app, name, *minute, rollup));
+                }
             }
-            if let Some(last) = scanned.apps.get(apps_max - 1).filter(|last| last.app != *app) {
-                return Scanned { through: Some(last.app.clone()), ..scanned };
-            }
-            scanned.add(app, *hour, rollup, &selection.periods, &self.settings.sketch);
         }
-        scanned
+        collector.finish((apps.len() > apps_max).then(|| Cursor::after_app(apps[apps_max - 1][0].0.0.clone())))
+    }
+
+    /// The tables of open windows, each with its base.
+    fn tables<'a>(&self, state: &'a State) -> impl Iterator<Item = (Option<Offset>, &'a Rows<Rollup>)> + use<'a> {
+        let base = *self.consumed.borrow();
+        let filling = (if state.under_way.is_some() { Some(after(base)) } else { base }, &state.open);
+        state.under_way.iter().map(move |rows| (base, rows)).chain([filling])
     }
 
     fn apps_of<T>(&self, rows: &Rows<T>, partition: PartitionId, selection: &AppSelection) -> AppsPage {
@@ -302,14 +363,14 @@ impl StoredReads for Fake {
         Ok(StoredApps { at: self.at(state.watermark_ms), apps, has_more })
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         if std::mem::take(&mut self.state().checkpoint_between) {
             self.checkpoint();
         }
         let state = self.state();
         let rows = state.stored.iter().map(|(key, row)| (key, &row.rollup));
-        let scanned = self.scan_of(rows, partition, selection, self.stored_rows_max);
-        state.has_replica.then(|| StoredScan { at: self.at(state.watermark_ms), scanned }).ok_or(ReadError::NoReplica)
+        let page = self.scan_of(rows, &state.cells, partition, selection, self.stored_rows_max);
+        state.has_replica.then(|| StoredSeries { at: self.at(state.watermark_ms), page }).ok_or(ReadError::NoReplica)
     }
 
     async fn wait_consumed(&self, _: PartitionId, offset: Offset, deadline: Instant) -> Result<bool, ReadError> {
@@ -336,25 +397,30 @@ impl LeaderReads for Fake {
         _: Instant,
     ) -> Result<OpenWindows, ReadError> {
         let state = self.state();
-        let base = *self.consumed.borrow();
-        let filling = (if state.under_way.is_some() { Some(after(base)) } else { base }, &state.open);
-        let all = state.under_way.iter().map(|rows| (base, rows)).chain([filling]);
-        let tables = all.map(|(base, rows)| match &selection {
+        let tables = self.tables(&state).map(|(base, rows)| match &selection {
             OpenSelection::Hours(app, hours) => {
                 let deltas = rows.range((app.clone(), hours.start)..(app.clone(), hours.end));
                 let deltas = deltas.map(|((_, hour), delta)| (*hour, delta.clone())).collect();
                 let is_known = rows.keys().any(|(other, _)| other == app);
                 OpenTable { base, is_known, deltas, ..OpenTable::default() }
             }
-            OpenSelection::Scan(selection) => {
-                let scanned = self.scan_of(rows.iter(), partition, selection, self.stored_rows_max.saturating_add(1));
-                OpenTable { base, scanned, ..OpenTable::default() }
-            }
+            OpenSelection::Scan(_) => unreachable!("queries scan series"),
             OpenSelection::Apps(selection) => {
                 OpenTable { base, apps: self.apps_of(rows, partition, selection).apps, ..OpenTable::default() }
             }
         });
         Ok(OpenWindows { tables: tables.collect(), watermark_ms: state.open_watermark_ms })
+    }
+
+    async fn open_series(
+        &self,
+        partition: PartitionId,
+        selection: SeriesSelection,
+        _: Instant,
+    ) -> Result<Vec<OpenSeries>, ReadError> {
+        let (state, apps_max) = (self.state(), self.stored_rows_max.saturating_add(1));
+        let page = |rows: &Rows<Rollup>| self.scan_of(rows.iter(), &BTreeMap::new(), partition, &selection, apps_max);
+        Ok(self.tables(&state).map(|(base, rows)| OpenSeries { base, page: page(rows) }).collect())
     }
 }
 
@@ -369,6 +435,14 @@ impl Conditions for Fake {
 
     fn can_scan(&self) -> bool {
         self.can_scan
+    }
+
+    fn has_breakdowns(&self) -> bool {
+        self.has_breakdowns
+    }
+
+    fn minutes_from(&self) -> Option<Hour> {
+        self.minutes_from
     }
 }
 

@@ -10,6 +10,8 @@ use crate::formats::gatling;
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX, Parser};
+use crate::optional::Optional;
+use crate::sink::Sink;
 use crate::stages::encoding::text;
 use crate::stages::quoted_lines::BREAK;
 use crate::stages::rows::Rows;
@@ -17,7 +19,7 @@ use crate::syntax::BYTE_ORDER_MARK;
 use crate::text::TextReader;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, EventTime, ResponseTime, TimeLimits};
+use hourmark_model::domain::{AppId, Event, EventTime, ResponseTime, TimeLimits};
 use hourmark_model::format::BatchBuilder;
 use hourmark_model::zone::Zone;
 use std::borrow::Cow;
@@ -29,7 +31,11 @@ const LEARNED_OTHERS: usize = 50;
 
 /// The form of an input's lines. By default that of the usual lines of NDJSON.
 #[derive(Debug, Clone, Default)]
-pub struct Layout(Option<Box<Mapped>>);
+pub struct Layout {
+    /// `None` for the native format.
+    mapped: Option<Box<Mapped>>,
+    weight_field: Option<String>,
+}
 
 #[derive(Debug, Clone)]
 struct Mapped {
@@ -55,33 +61,6 @@ pub struct Encoded {
     pub events: u64,
     /// The other lines, by their numbers from 1.
     pub rejections: Rejections,
-}
-
-/// Takes events.
-trait Sink {
-    /// Takes an event if its app is that of an earlier one, and so needs no check.
-    fn add_known(&mut self, _app: &[u8], _time: EventTime, _value: ResponseTime) -> bool {
-        false
-    }
-
-    fn add(&mut self, line: u64, app: &str, time: EventTime, value: ResponseTime);
-}
-
-impl Sink for BatchBuilder {
-    #[inline]
-    fn add_known(&mut self, app: &[u8], time: EventTime, value: ResponseTime) -> bool {
-        BatchBuilder::add_known(self, app, time, value)
-    }
-
-    fn add(&mut self, _: u64, app: &str, time: EventTime, value: ResponseTime) {
-        BatchBuilder::add(self, app, time, value);
-    }
-}
-
-impl Sink for &mut dyn FnMut(u64, &str, EventTime, ResponseTime) {
-    fn add(&mut self, line: u64, app: &str, time: EventTime, value: ResponseTime) {
-        self(line, app, time, value);
-    }
 }
 
 /// The lines of a text that are not blank, with their numbers, without their ends and byte-order marks.
@@ -110,25 +89,42 @@ impl Layout {
         }
         let learned = lines(head).take(if table.is_some() { LEARNED_ROWS } else { LEARNED_OTHERS });
         let learned = learned.take_while(|(_, line)| table.is_none_or(|table| !table.is_other_header(line)));
-        let records: Vec<Cells<'_>> =
-            learned.filter_map(|(_, line)| shape.cells(line, Detail::ReasonOnly).ok()?).collect();
+        let records: Vec<Cells<'_>> = learned
+            .filter_map(|(_, line)| shape.cells(line, Detail::ReasonOnly, &mut Optional::default()).ok()?)
+            .collect();
         rules.learn(&records, table.filter(|table| !table.is_w3c).map(|table| table.separator));
-        Layout(Some(Box::new(Mapped { shape, rules })))
+        Layout { mapped: Some(Box::new(Mapped { shape, rules })), weight_field: None }
+    }
+
+    /// Also reads the weight of each event from this field or column, if one is given. Where it is missing, the weight is 1.
+    pub fn with_weights(mut self, field: Option<&str>) -> Layout {
+        let Some(field) = field else { return self };
+        match self.mapped.as_deref_mut().map(|mapped| &mut mapped.shape) {
+            Some(Shape::Table(table)) => table.use_weights(field),
+            Some(Shape::Objects(objects)) => objects.weight_field = Some(field.to_owned()),
+            Some(Shape::AccessLog(_) | Shape::Gatling(_)) | None => {}
+        }
+        Layout { weight_field: Some(field.to_owned()), ..self }
+    }
+
+    /// Whether a field for weights was given.
+    pub fn has_weights(&self) -> bool {
+        self.weight_field.is_some()
     }
 
     /// Whether these are the lines that nodes read as they are.
     pub fn is_usual(&self) -> bool {
-        self.0.is_none()
+        self.mapped.is_none()
     }
 
     /// Where the parts of events come from, in words; `None` for the usual lines.
     pub(crate) fn describe(&self) -> Option<String> {
-        self.0.as_ref().map(|mapped| mapped.rules.describe())
+        self.mapped.as_ref().map(|mapped| mapped.rules.describe())
     }
 
     /// The order in dates and the decimal mark, as far as they were given or learned. A part of the input may not show them.
     pub fn spelling(&self) -> (Option<DateOrder>, Option<DecimalMark>) {
-        let Some(Mapped { rules, .. }) = self.0.as_deref() else { return (None, None) };
+        let Some(Mapped { rules, .. }) = self.mapped.as_deref() else { return (None, None) };
         (rules.times.order, if let Marks::Known(mark) = rules.marks { Some(mark) } else { None })
     }
 
@@ -137,8 +133,13 @@ impl Layout {
         self.table().is_none_or(|table| table.uses(column))
     }
 
+    /// Whether this column of a table has an optional field, such as the route.
+    pub fn is_optional(&self, column: usize) -> bool {
+        self.table().is_some_and(|table| table.is_optional(column))
+    }
+
     fn table(&self) -> Option<&Table> {
-        match &self.0.as_ref()?.shape {
+        match &self.mapped.as_ref()?.shape {
             Shape::Table(table) => Some(table),
             _ => None,
         }
@@ -165,21 +166,56 @@ impl Layout {
         line.iter().map(|byte| if has_breaks && *byte == BREAK { b'\n' } else { *byte }).collect()
     }
 
+    /// Reads lines into a sink.
+    pub fn read(&self, text: &[u8], sink: &mut Sink<'_>) {
+        match &self.mapped {
+            Some(mapped) => mapped.read(text, sink, |_, _, _, _| {}),
+            None => TextReader::new(sink, self.weight_field.as_deref(), &mut |_| {}).read_lines(text),
+        }
+    }
+
+    /// Like [`Layout::read`], and returns the batch of [`Layout::encode_without_details`], whatever the sink has accepted.
+    pub fn read_and_encode(&self, text: &[u8], sink: &mut Sink<'_>) -> Bytes {
+        let Some(mapped) = &self.mapped else {
+            self.read(text, sink);
+            return self.encode_without_details(text).batch;
+        };
+        let mut builder = BatchBuilder::default();
+        mapped.read(text, sink, |_, app, time, value| {
+            if !builder.add_known(app, time, value) {
+                builder.add(&String::from_utf8_lossy(app), time, value);
+            }
+        });
+        if builder.is_empty() { Bytes::new() } else { builder.finish() }
+    }
+
     /// Reads lines into a batch.
     pub fn encode(&self, text: &[u8]) -> Encoded {
+        self.encode_into(text, Sink::unlimited(&mut BatchBuilder::default()))
+    }
+
+    /// Like [`Layout::encode`], without routes, outcomes and weights.
+    pub fn encode_without_details(&self, text: &[u8]) -> Encoded {
         let mut builder = BatchBuilder::default();
-        let rejections = match &self.0 {
-            Some(mapped) => mapped.read(text, &mut builder),
-            None => TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_lines(text),
-        };
-        let events = builder.len() as u64;
-        Encoded { batch: if events == 0 { Bytes::new() } else { builder.finish() }, events, rejections }
+        let mut sink = Sink::unlimited(&mut builder);
+        sink.drop_details();
+        self.encode_into(text, sink)
+    }
+
+    fn encode_into(&self, text: &[u8], mut sink: Sink<'_>) -> Encoded {
+        self.read(text, &mut sink);
+        let (mut batches, rejections) = sink.finish();
+        let (_, events, batch) = batches.pop().unwrap_or_default();
+        Encoded { batch, events: events.into(), rejections }
     }
 
     /// Calls `each` with the line, the app, the time and the response time of every event.
-    pub fn for_each(&self, text: &[u8], mut each: &mut dyn FnMut(u64, &str, EventTime, ResponseTime)) {
-        if let Some(mapped) = &self.0 {
-            mapped.read(text, &mut each);
+    pub fn for_each(&self, text: &[u8], each: &mut dyn FnMut(u64, &str, EventTime, ResponseTime)) {
+        if let Some(mapped) = &self.mapped {
+            let mut builder = BatchBuilder::default();
+            mapped.read(text, &mut Sink::unlimited(&mut builder), |line, app, time, value| {
+                each(line, &String::from_utf8_lossy(app), time, value);
+            });
             return;
         }
         let (mut parser, mut rest, mut number) = (Parser::new(TimeLimits::NONE), text, 0);
@@ -208,15 +244,20 @@ impl Layout {
 }
 
 impl Shape {
-    /// The cells of a line; `None` for one that is not meant to be an event.
+    /// The cells of a line; `None` for one that is not meant to be an event. Sets the `optional` fields that the format has.
     #[inline]
-    fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
+    fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
         if line.len() > LINE_BYTES_MAX {
             return Err(detail.error(Reason::LineTooLong, || Reason::LineTooLong.to_string()));
         }
         match self {
-            Shape::Table(table) => table.cells(line, detail),
-            Shape::Objects(objects) => objects.cells(line, detail).map(Some),
+            Shape::Table(table) => table.cells(line, detail, optional),
+            Shape::Objects(objects) => objects.cells(line, detail, optional).map(Some),
             Shape::AccessLog(log) => log.cells(line, detail).map(Some),
             Shape::Gatling(columns) => Ok(gatling::fields(line, detail)?
                 .map(|fields| columns.map(|column| column.map(|column| fields[column].clone()).unwrap_or_default()))),
@@ -225,33 +266,39 @@ impl Shape {
 }
 
 impl Mapped {
-    fn read(&self, text: &[u8], sink: &mut impl Sink) -> Rejections {
-        let (mut rejections, mut last_day, rules) = (Rejections::default(), None, &self.rules);
+    /// Calls `observe` with the line, the app (valid UTF-8), the time and the response time of each event, even if the sink rejects it.
+    fn read(&self, text: &[u8], sink: &mut Sink<'_>, mut observe: impl FnMut(u64, &[u8], EventTime, ResponseTime)) {
+        let rules = &self.rules;
+        let mut last_day = None;
         for (number, line) in lines(text) {
-            let is_listed = rejections.listed.len() < REJECTIONS_LISTED_MAX;
+            let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
             let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
-            let cells = match self.shape.cells(line, detail) {
+            let mut optional = Optional::default();
+            let cells = match self.shape.cells(line, detail, &mut optional) {
                 Ok(Some(cells)) if self.is_request(&cells) => cells,
                 Ok(_) => continue,
                 Err(row_error) => {
-                    self.reject(&mut rejections, number, line, b"", row_error);
+                    self.reject(&mut sink.rejections, number, line, b"", row_error);
                     continue;
                 }
             };
             let app = rules.fixed_app.as_ref().map_or(&cells[APP][..], String::as_bytes);
-            let added = rules.read(&cells, &mut last_day, detail).and_then(|(time, value)| {
-                if value >= AMBIGUOUS_MIN || !sink.add_known(app, time, value) {
-                    let app = self.app(app, &mut rejections, detail)?;
-                    rejections.warn_if_implausible(&app, value);
-                    sink.add(number, &app, time, value);
+            let added = rules.read(&cells, &mut last_day, detail).and_then(|(time, response_time)| {
+                let details = optional.details(number, time, response_time);
+                if response_time < AMBIGUOUS_MIN && sink.push_known(app, time, response_time) {
+                    sink.describe_last(&details);
+                    observe(number, app, time, response_time);
+                } else {
+                    let app = self.app(app, &mut sink.rejections, detail)?;
+                    sink.push(number, &Event { app_id: &app, time, response_time, details });
+                    observe(number, app.as_bytes(), time, response_time);
                 }
                 Ok(())
             });
             if let Err(row_error) = added {
-                self.reject(&mut rejections, number, line, app, row_error);
+                self.reject(&mut sink.rejections, number, line, app, row_error);
             }
         }
-        rejections
     }
 
     #[inline]

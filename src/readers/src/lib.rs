@@ -1,7 +1,8 @@
 //! Parses events from every supported input format, and detects the format from the first bytes.
 //!
-//! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`. [`TextReader`] parses a whole body of it with
-//! the parsers in [`ndjson`]. Any other input takes these steps:
+//! The native format is NDJSON with the fields `app_id`, `timestamp` and `response_time_ms`, and the optional fields `route`, `method`,
+//! `status` and `error`. [`TextReader`] parses a whole body of it with the parsers in [`ndjson`]. The events of all formats go into a
+//! [`Sink`]. Any other input takes these steps:
 //!
 //! | step | module | result |
 //! |---|---|---|
@@ -23,8 +24,10 @@ mod layout;
 mod mapping;
 mod media;
 pub mod ndjson;
+mod optional;
 mod reason;
 mod rejections;
+mod sink;
 mod stages;
 mod syntax;
 #[cfg(test)]
@@ -41,6 +44,7 @@ pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
+pub use sink::{Batches, Sink, without_details};
 pub use stages::HELD_BYTES_MAX;
 pub use stages::rows::ColumnsChange;
 pub use syntax::BYTE_ORDER_MARK;

@@ -28,12 +28,14 @@ impl Format {
     }
 }
 
-const FORMATS: [(&str, Format); 5] = [
+const FORMATS: [(&str, Format); 6] = [
     ("application/x-ndjson", Format::Lines),
     ("application/ndjson", Format::Lines),
     ("application/jsonl", Format::Lines),
     ("application/json", Format::Json),
     ("application/vnd.hourmark.batch", Format::Batch),
+    // Nodes that cannot read version 2 reject this type before they use up the sequence number.
+    ("application/vnd.hourmark.batch.v2", Format::Batch),
 ];
 
 /// How a body is compressed.

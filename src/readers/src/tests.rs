@@ -3,6 +3,7 @@
 mod cost;
 mod json;
 mod logs;
+mod optional;
 mod tables;
 
 use super::*;

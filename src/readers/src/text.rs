@@ -1,14 +1,13 @@
 //! Reads events from a decompressed body of text: one JSON object a line, one object, or an array of them.
 //!
-//! Events go straight into a [`BatchBuilder`]. Refused lines are counted and the first ones listed, each with its number from 1: blank
-//! lines count, the elements of an array count one by one, and a single object is line 1.
+//! Events and rejected lines go into a [`Sink`], each with its number from 1: blank lines count, the
+//! elements of an array count one by one, and a single object is line 1.
 
-use super::expired::Expired;
-use super::ndjson::{Event, Parser};
+use super::ndjson::{Parsed, Parser};
+use super::optional::Optional;
+use super::sink::Sink;
 use super::syntax::BYTE_ORDER_MARK;
-use crate::{Reason, Rejections};
-use hourmark_model::domain::TimeLimits;
-use hourmark_model::format::BatchBuilder;
+use crate::Reason;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;
@@ -18,37 +17,26 @@ use std::fmt;
 const BLOCK_BYTES: usize = 64 * 1024;
 
 /// Reads one body.
-pub struct TextReader<'r> {
-    builder: &'r mut BatchBuilder,
+pub struct TextReader<'r, 's> {
+    sink: &'r mut Sink<'s>,
     parser: Parser,
-    expired: Expired<'r>,
-    rejections: Rejections,
     on_block: &'r mut dyn FnMut(&[u8]),
 }
 
-impl<'r> TextReader<'r> {
-    /// Adds events within `limits` to `builder`. `on_block` is called with each block of the body, in order, just before it is read.
+impl<'r, 's> TextReader<'r, 's> {
+    /// Reads events into `sink`, with the weights in `weight_field` if there is one. `on_block` is called with each block of the body, in
+    /// order, just before it is read.
     pub fn new(
-        builder: &'r mut BatchBuilder,
-        limits: TimeLimits,
+        sink: &'r mut Sink<'s>,
+        weight_field: Option<&str>,
         on_block: &'r mut dyn FnMut(&[u8]),
-    ) -> TextReader<'r> {
-        TextReader {
-            builder,
-            parser: Parser::new(limits),
-            expired: Expired::default(),
-            rejections: Rejections::default(),
-            on_block,
-        }
-    }
-
-    /// Refuses these events, too.
-    pub fn rejecting(self, expired: Expired<'r>) -> TextReader<'r> {
-        TextReader { expired, ..self }
+    ) -> TextReader<'r, 's> {
+        let parser = Parser::with_weights(sink.limits(), weight_field);
+        TextReader { sink, parser, on_block }
     }
 
     /// Reads one event a line.
-    pub fn read_lines(mut self, body: &[u8]) -> Rejections {
+    pub fn read_lines(mut self, body: &[u8]) {
         let (mut rest, mut number, mut bytes_after_block) = (body, 0, body.len());
         for block in body.chunks(BLOCK_BYTES) {
             (self.on_block)(block);
@@ -56,48 +44,64 @@ impl<'r> TextReader<'r> {
             // The lines that begin in this block.
             while rest.len() > bytes_after_block {
                 number += 1;
-                // Most lines have the form of the line before them and an app id that the builder knows already.
+                // Most lines have the form of the line before them and an app id that the sink knows already.
                 if let Some((event, next)) = self.parser.like_previous(rest)
-                    && !self.expired.contains(event.app_id, event.time)
-                    && self.builder.add_known(event.app_id, event.time, event.response_time)
+                    && self.sink.push_known(event.app_id, event.time, event.response_time)
                 {
                     rest = next;
                     continue;
                 }
-                let (line, next) = self.parser.first_line(rest);
-                if let Err(reason) = add(self.builder, self.expired, &mut self.rejections, number, line) {
-                    self.rejections.add_text(number, reason, "the line", &rest[..rest.len() - next.len()]);
-                }
-                rest = next;
+                rest = self.read_other_line(number, rest);
             }
         }
-        self.rejections
+    }
+
+    /// Reads the first line of `body`, and returns the following lines. Not inlined, to keep the loop for three fields small.
+    #[inline(never)]
+    fn read_other_line<'a>(&mut self, number: u64, body: &'a [u8]) -> &'a [u8] {
+        let mut optional = Optional::default();
+        if let Some((event, next)) = self.parser.like_previous_with(body, &mut optional)
+            && self.sink.push_known(event.app_id, event.time, event.response_time)
+        {
+            self.sink.describe_last(&optional.details(number, event.time, event.response_time));
+            return next;
+        }
+        let (parsed, next) = self.parser.first_record(body);
+        self.push(number, &parsed, "the line", &body[..body.len() - next.len()]);
+        next
     }
 
     /// Reads one object or an array of them.
     ///
-    /// An invalid array is refused as a whole, because nothing tells where its elements end. The refusal has the number of the element
+    /// An invalid array is rejected as a whole, because nothing tells where its elements end. The rejection has the number of the element
     /// in which the error is.
-    pub fn read_json(mut self, body: &[u8]) -> Rejections {
+    pub fn read_json(mut self, body: &[u8]) {
         (self.on_block)(body);
         match body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body).trim_ascii_start() {
             [] => {}
             array @ [b'[', ..] => {
                 if let Err((number, reason)) = self.read_array(array) {
-                    self.builder.clear();
-                    self.rejections = Rejections::default();
-                    self.rejections.add(number, reason, "");
-                    self.rejections.explain(format_args!("the array (after {} complete elements)", number - 1), body);
+                    self.sink.clear();
+                    self.sink.reject(number, reason, "");
+                    let complete = number - 1;
+                    self.sink.rejections.explain(format_args!("the array (after {complete} complete elements)"), body);
                 }
             }
             object => {
-                if let Err(reason) = add(self.builder, self.expired, &mut self.rejections, 1, self.parser.line(object))
-                {
-                    self.rejections.add_text(1, reason, "the body", body);
-                }
+                let parsed = self.parser.record(object);
+                self.push(1, &parsed, "the body", body);
             }
         }
-        self.rejections
+    }
+
+    /// Gives the sink the event of a record, or its rejection. `what` is how the message names the record's `text`.
+    #[inline]
+    fn push(&mut self, number: u64, parsed: &Parsed<'_>, what: &str, text: &[u8]) {
+        match parsed {
+            Ok(Some(record)) => self.sink.push(number, &record.event(number)),
+            Ok(None) => {}
+            Err(reason) => self.sink.rejections.add_text(number, *reason, what, text),
+        }
     }
 
     /// The error has the number of the element that was being read.
@@ -110,35 +114,14 @@ impl<'r> TextReader<'r> {
     }
 }
 
-/// Adds the event of a line, if it has one. The error is why its parser has refused it.
-fn add(
-    builder: &mut BatchBuilder,
-    expired: Expired<'_>,
-    rejections: &mut Rejections,
-    number: u64,
-    line: Result<Option<Event<'_>>, Reason>,
-) -> Result<(), Reason> {
-    match line? {
-        Some(event) if expired.contains(event.app_id.as_bytes(), event.time) => {
-            rejections.add(number, Reason::Expired, &event.app_id);
-        }
-        Some(event) => {
-            rejections.warn_if_implausible(&event.app_id, event.response_time);
-            builder.add(&event.app_id, event.time, event.response_time);
-        }
-        None => {}
-    }
-    Ok(())
-}
-
 /// Visits the elements of an array without collecting them.
-struct Elements<'e, 'r> {
-    reader: &'e mut TextReader<'r>,
+struct Elements<'e, 'r, 's> {
+    reader: &'e mut TextReader<'r, 's>,
     /// That of the element which is read next.
     number: u64,
 }
 
-impl<'a> Visitor<'a> for &mut Elements<'_, '_> {
+impl<'a> Visitor<'a> for &mut Elements<'_, '_, '_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,12 +129,10 @@ impl<'a> Visitor<'a> for &mut Elements<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
-        let TextReader { builder, parser, expired, rejections, .. } = self.reader;
         while let Some(element) = elements.next_element::<&'a RawValue>()? {
             let text = element.get().as_bytes();
-            if let Err(reason) = add(builder, *expired, rejections, self.number, parser.line(text)) {
-                rejections.add_text(self.number, reason, "the element", text);
-            }
+            let parsed = self.reader.parser.record(text);
+            self.reader.push(self.number, &parsed, "the element", text);
             self.number += 1;
         }
         Ok(())
@@ -163,26 +144,27 @@ mod tests {
     use super::super::ndjson::LINE_BYTES_MAX;
     use super::*;
     use crate::Field;
+    use hourmark_model::format::BatchBuilder;
 
     const GOOD: &str = r#"{"app_id":"a","timestamp":0,"response_time_ms":1}"#;
 
     /// How many events a body has, and which of its lines are refused.
     type Read = (u32, Vec<(u64, Reason)>);
 
-    fn events(builder: &mut BatchBuilder) -> u32 {
-        builder.finish_by(|_| 0).iter().map(|(_, events, _)| events).sum()
+    fn read(read: impl FnOnce(TextReader<'_, '_>)) -> Read {
+        let mut builder = BatchBuilder::default();
+        let mut sink = Sink::unlimited(&mut builder);
+        read(TextReader::new(&mut sink, None, &mut |_| {}));
+        let (batches, rejections) = sink.finish();
+        (batches.iter().map(|(_, events, _)| events).sum(), rejections.listed)
     }
 
     fn lines(body: &str) -> Read {
-        let mut builder = BatchBuilder::default();
-        let rejections = TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_lines(body.as_bytes());
-        (events(&mut builder), rejections.listed)
+        read(|reader| reader.read_lines(body.as_bytes()))
     }
 
     fn json(body: impl AsRef<[u8]>) -> Read {
-        let mut builder = BatchBuilder::default();
-        let rejections = TextReader::new(&mut builder, TimeLimits::NONE, &mut |_| {}).read_json(body.as_ref());
-        (events(&mut builder), rejections.listed)
+        read(|reader| reader.read_json(body.as_ref()))
     }
 
     #[test]

@@ -4,7 +4,8 @@
 //! Entries are applied meanwhile. What they change is written the next time.
 
 use super::error::Error;
-use super::rows::{RowBatch, flush_since};
+use super::rows::series::Bucket;
+use super::rows::{RowBatch, flush_since, prefix_end};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
@@ -15,11 +16,12 @@ use crate::rows::keys::{Generation, RowKind};
 use crate::snapshot::overlay::Overlay;
 use crate::state::load::encode_current;
 use crate::state::quarantine;
-use crate::state::recent::{Amount, AppRows, Changes, Recent};
+use crate::state::recent::{Amount, Changes, Recent, SeriesRows};
 use crate::state::summary::StateSummary;
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -278,12 +280,12 @@ impl Inner {
 impl Shared {
     /// Keeps the old values of changed rollups for a snapshot that is being sent. Blocks.
     fn keep_old(&self, captured: &Captured, overlay: &Mutex<Overlay>) -> Result<(), Error> {
-        for (app, rows) in &captured.taken.apps {
+        for (series, rows) in &captured.taken.series {
             let needed: Vec<_> =
-                rows.iter().map(|(hour, _)| *hour).filter(|hour| lock(overlay).needs(app, *hour)).collect();
-            let mut found = self.blocks(captured.generation).find(app, &needed)?.into_iter().peekable();
+                rows.iter().map(|(hour, _)| *hour).filter(|hour| lock(overlay).needs(series, *hour)).collect();
+            let mut found = self.blocks(captured.generation).find(series, &needed)?.into_iter().peekable();
             for hour in needed {
-                lock(overlay).keep(app, hour, found.next_if(|(found, _)| *found == hour).map(|(_, old)| old));
+                lock(overlay).keep(series, hour, found.next_if(|(found, _)| *found == hour).map(|(_, old)| old));
             }
         }
         Ok(())
@@ -295,19 +297,20 @@ impl Shared {
         for overlay in &captured.overlays {
             self.keep_old(captured, overlay)?;
         }
-        let (mut apps, mut others) = (captured.taken.apps.iter(), Some(self.other_rows(captured)?));
+        let (mut all, mut others) = (captured.taken.series.iter(), Some(self.other_rows(captured)?));
         let rows = others.as_ref().map_or(0, RowBatch::len) + captured.taken.rows();
+        let mut empty_buckets = BTreeMap::new();
         let next_part = || {
             let (mut part, rest) = (RowBatch::default(), others.take()?);
             while part.bytes() < PART_BYTES || rest.is_indivisible() {
-                let Some(app) = apps.next() else {
+                let Some(series) = all.next() else {
                     if rest.is_indivisible() {
                         part.make_indivisible();
                     }
                     part.extend(rest);
                     return Some(Ok(part));
                 };
-                if let Err(error) = self.pack(captured, app, &mut part) {
+                if let Err(error) = self.pack(captured, series, &mut empty_buckets, &mut part) {
                     return Some(Err(error));
                 }
             }
@@ -318,11 +321,28 @@ impl Shared {
         Ok(rows)
     }
 
-    /// Adds the blocks that an app's changed rollups make to a batch. Blocks.
-    fn pack(&self, captured: &Captured, (app, rows): &AppRows, batch: &mut RowBatch) -> Result<(), Error> {
+    /// Adds the blocks that a series' changed rollups make to a batch. Blocks.
+    ///
+    /// `empty_buckets`: whether the store has no rows in a bucket, as far as that is known. It saves an import two lookups for each series.
+    fn pack(
+        &self,
+        captured: &Captured,
+        (series, rows): &SeriesRows,
+        empty_buckets: &mut BTreeMap<Bucket, bool>,
+        batch: &mut RowBatch,
+    ) -> Result<(), Error> {
         let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
         let (blocks, running) = (self.blocks(captured.generation), Some(captured.summary.running_hour()));
-        Packing { blocks, running, batch }.put(app, &changed)
+        let is_new = match series.bucket().map(|bucket| empty_buckets.entry(bucket)) {
+            None => false,
+            Some(Entry::Occupied(known)) => *known.get(),
+            Some(Entry::Vacant(unknown)) => {
+                let prefix = unknown.key().prefix();
+                *unknown.insert(blocks.first_in(&prefix, &prefix_end(&prefix))?.is_none())
+            }
+        };
+        let mut packing = Packing { blocks, running, batch };
+        if is_new { packing.replace(series, &[], &changed) } else { packing.put(series, &changed) }
     }
 
     /// The changes of all rows but rollups. Blocks.
@@ -387,6 +407,7 @@ impl Shared {
         inner.recent_dirty = recent.dirty();
         inner.durable = captured.summary.durable();
         inner.durable_bytes = captured.consumed_bytes;
+        inner.durable_minutes_from = captured.summary.minutes_from();
         let position = inner.durable.position;
         drop(inner);
         drop(recent);

@@ -13,6 +13,7 @@
 //! Invariants:
 //! - The stored rollups are exactly the aggregate of the log's entries up to `consumed`, with each event counted at most once, minus
 //!   what commands among those entries have erased.
+//! - The rollups of an app's routes and minutes are derived from the same checkpoints as its hours, and are erased with them.
 //! - The state on disk belongs to one `consumed`: rollups, producer sequences and counters are written in one batch.
 //! - What [`PartitionState`] reports as durable survives a power failure.
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
@@ -43,6 +44,7 @@ pub use dedup::{EDGE_SPAN, SEQUENCES_MIN};
 pub use error::Error;
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
+pub use state::breakdowns::StoredMinutes;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;
 pub use state::{Account, Gauges, PartitionState};

@@ -92,9 +92,9 @@ impl PartitionState {
         let (mut place, mut reported) = (None, Instant::now());
         loop {
             place = self.repack(move |packing| packing.join_some(place)).await?;
-            let Some((app, _)) = &place else { return Ok(()) };
+            let Some((series, _)) = &place else { return Ok(()) };
             if reported.elapsed() >= REPORT_INTERVAL {
-                tracing::info!(partition = self.shared.id.0, reached = app.as_str(), "packing stored rollups");
+                tracing::info!(partition = self.shared.id.0, reached = series.app_name(), "packing stored rollups");
                 reported = Instant::now();
             }
         }

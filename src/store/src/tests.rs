@@ -1,6 +1,7 @@
 //! Tests of the module as a whole.
 
 mod blocks;
+mod breakdowns;
 mod crashes;
 pub(crate) mod disk;
 mod erasures;

@@ -15,6 +15,7 @@ async fn wrong_usage_and_configuration_exit_with_2_and_name_the_culprit() {
         (&["query", "a", "--compare", "week", "--step", "day"], "--step"),
         (&["top", "--tz", "Paris"], "Europe/Berlin"),
         (&["top", "--slo", "99"], "--below"),
+        (&["top", "--group-by", "route"], "--app"),
         (&["export", "checkout"], "--app"),
         (&["send", "/no/such/file"], "/no/such/file"),
         (&["send", "-", "--timeout", "soon"], "soon"),

@@ -210,6 +210,20 @@ impl Node {
         request(&self.http, "GET", path, &[], &[])
     }
 
+    /// Returns the result of a query that must succeed. Retries while the cluster is unavailable.
+    pub fn query(&self, path: &str) -> Value {
+        let response = eventually(path, || self.get(path).filter(|response| response.status != 503));
+        assert_eq!(response.status, 200, "{path}: {response:?}");
+        response.body
+    }
+
+    /// Waits until the node stores errors, routes and minutes.
+    pub fn wait_for_breakdowns(&self) {
+        eventually("feature level 5", || {
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 5)
+        });
+    }
+
     /// Returns the value of a series, which is given with its labels and without the prefix `hourmark_`.
     pub fn metric(&self, series: &str) -> Option<f64> {
         let response = self.get("/metrics")?;

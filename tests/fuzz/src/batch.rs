@@ -1,12 +1,14 @@
 //! A columnar batch from a client is refused, or accepted as a whole; then the result can be decoded.
 
-use super::{LIMITS, seal};
+use super::{LIMITS, seal, seal_as};
 use hourmark::format::Batch;
+use hourmark::ingest::readers::without_details;
 use hourmark::ingest::{Format, Request};
 
 pub fn check(bytes: &[u8]) {
     check_body(bytes);
     check_body(&seal(bytes));
+    check_body(&seal_as(2, bytes));
 }
 
 fn check_body(body: &[u8]) {
@@ -20,5 +22,9 @@ fn check_body(body: &[u8]) {
     }
     if let Ok(batch) = Batch::decode(body) {
         assert_eq!(events + request.rejections.count, batch.times().count() as u64);
+        if let Some(plain) = without_details(body) {
+            assert!(!Batch::has_details(&plain));
+            assert!(Batch::decode(&plain).expect("what was made here can be read here").times().eq(batch.times()));
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Entries of a partition's log, and values that clients and other nodes send as text or bytes, are refused, or decoded and
 //! encoded again without a difference.
 
-use super::seal;
+use super::{seal, seal_as};
 use bytes::Bytes;
 use hourmark::format::{Checkpoint, Entry, Token};
 
@@ -18,6 +18,10 @@ pub fn check(bytes: &[u8]) {
     check_entry([&[2], &seal(bytes)[..]].concat().into());
     if let Ok(checkpoint) = Checkpoint::decode(&seal(bytes)) {
         assert_eq!(Checkpoint::decode(&checkpoint.encode()), Ok(checkpoint));
+    }
+    if let Ok((checkpoint, breakdowns)) = Checkpoint::decode_with(&seal_as(2, bytes)) {
+        let encoded = checkpoint.encode_with(breakdowns.as_ref());
+        assert_eq!(Checkpoint::decode_with(&encoded), Ok((checkpoint, breakdowns)));
     }
     if let Ok(text) = std::str::from_utf8(bytes)
         && let Ok(token) = text.parse::<Token>()

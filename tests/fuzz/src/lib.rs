@@ -32,7 +32,12 @@ pub static SKETCH: LazyLock<SketchConfig> =
 
 /// Builds a sealed layout (version, CRC32C, content) with a valid checksum.
 pub fn seal(content: &[u8]) -> Bytes {
-    let mut bytes = hourmark::format::codec::begin(1);
+    seal_as(1, content)
+}
+
+/// Like [`seal`] for any version of a layout.
+pub fn seal_as(version: u8, content: &[u8]) -> Bytes {
+    let mut bytes = hourmark::format::codec::begin(version);
     bytes.extend_from_slice(content);
     hourmark::format::codec::seal(bytes)
 }

@@ -3,7 +3,7 @@
 //! The length of the input chooses the mapping, so that the corpus is of plain files.
 
 use hourmark::format::Batch;
-use hourmark::ingest::readers::{Mapping, Plan, recognise, recognise_lines};
+use hourmark::ingest::readers::{Mapping, Plan, recognise, recognise_lines, without_details};
 use std::io::{self, Read};
 
 pub fn check(input: &[u8]) {
@@ -13,7 +13,8 @@ pub fn check(input: &[u8]) {
     } else {
         recognise(input, !input.len().is_multiple_of(7), &mapping)
     };
-    let Some(plan) = recognised.map_or_else(|unread| unread.plan.map(|plan| *plan), Some) else { return };
+    let Some(mut plan) = recognised.map_or_else(|unread| unread.plan.map(|plan| *plan), Some) else { return };
+    plan.layout = plan.layout.with_weights(Some("weight"));
     let lines = lines_of(&plan, input, usize::MAX);
     assert_eq!(lines, lines_of(&plan, input, 1 + input.len() / 5));
     let Some(lines) = lines else { return };
@@ -21,6 +22,9 @@ pub fn check(input: &[u8]) {
     if whole.events > 0 {
         assert_eq!(Batch::decode(&whole.batch).expect("what was made here can be read here").events(), whole.events);
     }
+    // The hash of a request must not depend on the optional fields.
+    let plain = without_details(&whole.batch).unwrap_or_else(|| whole.batch.clone());
+    assert_eq!(plain, plan.layout.encode_without_details(&lines).batch);
     let places = plan.layout.places(&lines);
     assert_eq!(places.len() as u64, whole.events);
     assert!(whole.rejections.listed.iter().all(|(line, _)| !places.contains(line)));

@@ -7,11 +7,13 @@
 //!   skipped, or its outcome is unknown. A checkpoint that the log refuses for now is proposed again.
 
 use super::arguments::Arguments;
-use super::messages::{AggregatorMessage, Read};
+use super::messages::{AggregatorMessage, Read, Wanted};
 use crate::partition::{Partition, ProposeError};
+use crate::windows::checkpoint_entry;
 use crate::windows::erasures::Erasures;
 use crate::windows::filling::{Filling, Overtaken};
 use crate::windows::imports::Imports;
+use crate::windows::routes::RoutePlaces;
 use crate::windows::watermark::Watermark;
 use crate::windows::window_table::WindowTable;
 use bytes::Bytes;
@@ -21,7 +23,9 @@ use cluster_base::{Committed, Offset, Payload, ReaderPosition, Term};
 use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, OpenSelection, OpenTable, OpenWindows};
+use hourmark_model::format::{
+    Breakdowns, Checkpoint, CheckpointResult, Consumed, OpenSelection, OpenSeries, OpenTable, OpenWindows,
+};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -107,6 +111,7 @@ impl Actor for Aggregator {
                 watermark: Watermark::new(watermark_ms, arguments.settings.lateness_ms),
                 folded: through,
                 imports: Imports::default(),
+                places: RoutePlaces::default(),
                 erasures: Erasures::new(arguments.partition.expiry()),
             },
             under_way: None,
@@ -288,12 +293,14 @@ impl State {
             ..Checkpoint::default()
         };
         let (windows, sketch) = (table.clone(), self.arguments.settings.sketch.clone());
-        let partition = self.arguments.partition.clone();
+        let (partition, limits) = (self.arguments.partition.clone(), self.arguments.minute_limits());
         let encode = move || {
-            let (deltas, quarantined) = (windows.deltas(&sketch), windows.quarantined().to_vec());
-            let checkpoint = Checkpoint { deltas, quarantined, ..head };
+            let (deltas, cells) = windows.deltas_with_cells(&sketch);
+            let checkpoint = Checkpoint { deltas, quarantined: windows.quarantined().to_vec(), ..head };
             partition.check(&checkpoint).map_err(ProposeError::Unfit)?;
-            let entry = Entry::Checkpoint(checkpoint).encode();
+            // Details in the log prove that all nodes support them, even if this node has not heard of that yet.
+            let breakdowns = (limits.is_some() || windows.has_details()).then_some(Breakdowns { limits, cells });
+            let entry = checkpoint_entry::encode(&checkpoint, breakdowns, partition.entry_bytes_max(), &sketch);
             let (bytes, bytes_max) = (entry.len(), partition.entry_bytes_max());
             if bytes > bytes_max {
                 return Err(ProposeError::Unfit(format!(
@@ -304,6 +311,7 @@ impl State {
         };
         self.under_way = Some(InFlight { base: self.base, through, table, erasures: self.filling.erasures.take() });
         self.base = Some(through);
+        self.filling.places.begin_table();
         self.arguments.progress.set_waits_for_log(true);
         self.last_checkpoint = Instant::now();
         let proposal = Proposal {
@@ -343,6 +351,7 @@ impl State {
         }
         match answer? {
             CheckpointResult::Applied => {
+                self.filling.places.trim(under_way.erasures.erases());
                 metrics.checkpoints.inc();
                 metrics.quarantined.inc_by(under_way.table.quarantined().len() as u64);
                 metrics.late.inc_by(under_way.table.late());
@@ -393,7 +402,11 @@ impl State {
     /// Whether its offset has been folded, and no erasure of what it asks for is under way.
     fn can_answer(&self, read: &Read) -> bool {
         let mut erasures = self.under_way.iter().map(|under_way| &under_way.erasures).chain([&self.filling.erasures]);
-        self.filling.folded >= read.after && !erasures.any(|erasures| erasures.hold_up(&read.selection))
+        let is_blocked = erasures.any(|erasures| match &read.wanted {
+            Wanted::Windows(selection, _) => erasures.hold_up(selection),
+            Wanted::Series(..) => erasures.erases(),
+        });
+        self.filling.folded >= read.after && !is_blocked
     }
 
     fn answer_reads(&mut self) {
@@ -407,17 +420,25 @@ impl State {
 
     fn answer(&self, read: Read) {
         let sketch = &self.arguments.settings.sketch;
-        let mut tables = Vec::with_capacity(2);
-        if let Some(under_way) = &self.under_way {
-            let table = select(under_way.base, &under_way.table, &read.selection, sketch);
-            tables.push(under_way.erasures.unexpired(table, &read.selection));
+        let first = self.under_way.as_ref().map(|under_way| {
             assert_eq!(self.base, Some(under_way.through), "the second table begins where the first ends");
+            (under_way.base, &*under_way.table, &under_way.erasures)
+        });
+        let tables = first.into_iter().chain([(self.base, &self.filling.table, &self.filling.erasures)]);
+        // An error of `send` means that the reader has given up.
+        match read.wanted {
+            Wanted::Windows(selection, reply) => {
+                let tables = tables.map(|(base, table, erasures)| {
+                    erasures.unexpired(select(base, table, &selection, sketch), &selection)
+                });
+                let watermark_ms = self.before_idleness_ms.unwrap_or(self.filling.watermark.reached_ms());
+                let _ = reply.send(OpenWindows { tables: tables.collect(), watermark_ms });
+            }
+            Wanted::Series(selection, reply) => {
+                let pages = tables.map(|(base, table, _)| OpenSeries { base, page: table.series(&selection, sketch) });
+                let _ = reply.send(pages.collect());
+            }
         }
-        let table = select(self.base, &self.filling.table, &read.selection, sketch);
-        tables.push(self.filling.erasures.unexpired(table, &read.selection));
-        let watermark_ms = self.before_idleness_ms.unwrap_or(self.filling.watermark.reached_ms());
-        // An error means that the reader has given up.
-        let _ = read.reply.send(OpenWindows { tables, watermark_ms });
     }
 }
 

@@ -7,6 +7,8 @@ use crate::windows::window_table::WindowTable;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, Term};
 use hourmark_metrics::AggregateMetrics;
+use hourmark_model::domain::EventTime;
+use hourmark_model::format::MinuteLimits;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -33,6 +35,11 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    /// Returns which minutes the partition keeps now; `None` while the cluster cannot store any.
+    pub fn minute_limits(&self) -> Option<MinuteLimits> {
+        Some(MinuteLimits::at(EventTime(self.environment.clock.stamp_ms()).hour(), self.partition.minute_retention()?))
+    }
+
     /// An empty table for the entries after `folded`.
     pub fn empty_table(&self, folded: Option<Offset>) -> WindowTable {
         if folded < self.record_at_once_until { WindowTable::recording_at_once() } else { WindowTable::default() }

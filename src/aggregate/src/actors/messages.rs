@@ -7,7 +7,7 @@
 
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};
-use hourmark_model::format::{CheckpointResult, OpenSelection, OpenWindows};
+use hourmark_model::format::{CheckpointResult, OpenSelection, OpenSeries, OpenWindows, SeriesSelection};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,8 +63,15 @@ pub enum AggregatorMessage {
 pub struct Read {
     /// The offset that must have been folded; `None` to be answered at once.
     pub after: Option<Offset>,
-    /// Which windows.
-    pub selection: OpenSelection,
-    /// Where the answer goes.
-    pub reply: RpcReplyPort<OpenWindows>,
+    /// What it selects.
+    pub wanted: Wanted,
+}
+
+/// The selection of a read, and where its result goes.
+#[derive(Debug)]
+pub enum Wanted {
+    /// Hours or apps.
+    Windows(OpenSelection, RpcReplyPort<OpenWindows>),
+    /// A page of a scan.
+    Series(SeriesSelection, RpcReplyPort<Vec<OpenSeries>>),
 }

@@ -37,6 +37,11 @@ impl Erasures {
         std::mem::replace(self, Erasures::new(Arc::clone(&self.expiry)))
     }
 
+    /// Whether the table's checkpoint erases anything.
+    pub fn erases(&self) -> bool {
+        self.erased.is_some()
+    }
+
     /// Whether a read has to wait for the table's checkpoint: it would add later events to rollups that are about to go.
     pub fn hold_up(&self, read: &OpenSelection) -> bool {
         match (&self.erased, read) {

@@ -2,6 +2,7 @@
 
 use super::erasures::Erasures;
 use super::imports::Imports;
+use super::routes::RoutePlaces;
 use super::watermark::Watermark;
 use super::window_table::{EarlierHours, History, WindowTable};
 use crate::actors::arguments::Arguments;
@@ -10,7 +11,9 @@ use cluster_base::history::{self, Observation};
 use cluster_base::{Committed, HISTORY, Offset, Payload};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
-use hourmark_model::format::{CheckpointReader, DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined};
+use hourmark_model::format::{
+    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined,
+};
 use std::collections::VecDeque;
 
 /// Bytes of a checkpoint besides its deltas and the payloads it sets aside: its head, and the reason why one entry was set aside.
@@ -33,6 +36,8 @@ pub struct Filling {
     pub folded: Option<Offset>,
     /// Which old events are not late.
     pub imports: Imports,
+    /// Which routes have a place.
+    pub places: RoutePlaces,
     /// What commands mean for reads of the table.
     pub erasures: Erasures,
 }
@@ -43,6 +48,7 @@ impl Filling {
         Filling {
             table: std::mem::take(&mut self.table),
             imports: std::mem::take(&mut self.imports),
+            places: std::mem::take(&mut self.places),
             erasures: self.erasures.clone(),
             ..*self
         }
@@ -64,6 +70,8 @@ impl Filling {
             filled
         };
         self.table.set_window(arguments.partition.window());
+        let first_hour = arguments.minute_limits().map(|limits| limits.first_hour);
+        self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));
         while let Some(entry) = entries.pop_front_if(|next| self.has_room_for(next, arguments)) {
             let offset = entry.position.offset;
             assert_eq!(offset, self.folded.map_or(Offset(0), Offset::next), "entries are folded in order, each once");
@@ -77,18 +85,24 @@ impl Filling {
 
     /// Whether the table, with this entry folded into it, still fits into one checkpoint that the log accepts.
     ///
-    /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes. A
-    /// checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
+    /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes, or
+    /// [`DETAILED_DELTA_RATIO`] times if its events have details. A checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
     /// Only an empty one accepts a command, which has to find all events before it in the stored rollups.
     pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
         let Payload::Data(payload) = &entry.payload else { return true };
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.settings.checkpoint_bytes;
         let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
-        let bytes_then = CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len();
+        let fits =
+            |ratio| CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len() <= arguments.partition.entry_bytes_max();
+        let has_details = || {
+            EventsEntry::decode(payload)
+                .is_ok_and(|entry| entry.parts.iter().any(|part| Batch::has_details(&part.batch)))
+        };
+        let has_room = fits(DETAILED_DELTA_RATIO) || (fits(ratio) && !has_details());
         let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
         let is_new_command = Entry::is_command(payload) && counts();
-        self.table.is_empty() || (!is_full && !is_new_command && bytes_then <= arguments.partition.entry_bytes_max())
+        self.table.is_empty() || (!is_full && !is_new_command && has_room)
     }
 
     /// Folds one entry. Sets it aside if it cannot be read, or if aggregators died folding it.
@@ -144,7 +158,11 @@ impl Filling {
             history::record(Observation::EntryConsuming { offset, checksum: crc32c::crc32c(payload) });
         }
         let acceptance = arguments.partition.acceptance(offset).ok_or(Overtaken);
-        let history = History { imports: &mut self.imports, earlier };
+        // If the store cannot be read, the routes of that day get new places. Their number stays bounded.
+        let stored_routes = &|app: &AppId, day: Hour| {
+            arguments.progress.reading_store(|| arguments.partition.stored_routes(app, day)).unwrap_or_default()
+        };
+        let history = History { imports: &mut self.imports, earlier, places: &mut self.places, stored_routes };
         let folded = acceptance.map(|acceptance| {
             self.table.fold_after(history, events, &acceptance, &mut self.watermark, &arguments.settings.sketch)
         });

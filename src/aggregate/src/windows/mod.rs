@@ -1,9 +1,13 @@
 //! The open hour windows of a partition. Pure data structures, which the actors own.
 
+pub mod cells;
+pub mod checkpoint_entry;
 pub mod erasures;
 pub mod filling;
 pub mod hour_set;
 pub mod imports;
 pub mod open_apps;
+pub mod routes;
+pub mod scan;
 pub mod watermark;
 pub mod window_table;

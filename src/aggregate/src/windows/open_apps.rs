@@ -4,9 +4,12 @@
 //! events of an app, each of another hour, and each window that is touched has to be loaded from memory. Recording many events at
 //! once touches each window once, which makes folding cheaper.
 
+use super::cells::{CELL_BYTES, CellKey, Cells, Pending};
+use super::routes::OpenRoutes;
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, EventTime, Hour, QuarterHour, ResponseTime, Rollup, SketchConfig, Values, Window};
+use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
+use hourmark_model::format::Cell;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
@@ -35,46 +38,14 @@ pub struct OpenApps {
 pub struct OpenApp {
     /// Its name.
     pub id: AppId,
-    windows: Windows,
+    /// Its routes.
+    pub routes: OpenRoutes,
+    cells: Cells,
     pending: Vec<Pending>,
     /// How many runs of events of one window `pending` has.
     pending_runs: usize,
-}
-
-/// Deltas, ascending by hour. There are few, because a table covers only a few seconds of the log.
-#[derive(Debug, Clone, Default)]
-struct Windows(Vec<(Hour, Rollup)>);
-
-/// A buffered event.
-#[derive(Debug, Clone, Copy)]
-pub struct Pending {
-    /// Its window.
-    pub window: WindowKey,
-    /// Whether the window was sealed before the event's entry.
-    pub is_late: bool,
-    /// Its response time.
-    pub value: ResponseTime,
-}
-
-/// An hour, or one of its quarters. It is one number, because events are sorted by it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct WindowKey(u32);
-
-impl WindowKey {
-    /// The lowest bit says whether the others are a quarter to keep apart. If not, they are the first quarter of the hour.
-    pub fn at(time: EventTime, window: Window) -> WindowKey {
-        let (mask, flag) = if window == Window::Quarter { (!0, 1) } else { (!3, 0) };
-        WindowKey((QuarterHour::at(time).0 & mask) << 1 | flag)
-    }
-
-    /// Its hour.
-    pub fn hour(self) -> Hour {
-        QuarterHour(self.0 >> 1).hour()
-    }
-
-    fn quarter(self) -> Option<u8> {
-        (self.0 & 1 == 1).then_some(QuarterHour(self.0 >> 1).place())
-    }
+    /// A bit for the hash of each cell that `pending` has events with details for. Routes alternate, so runs would count too many.
+    pending_cells: [u64; 4],
 }
 
 impl OpenApps {
@@ -138,28 +109,54 @@ impl OpenApps {
     fn insert(&mut self, name: &str, hash: u64) -> u32 {
         let id = AppId::new(name).expect("a checked batch holds app ids only");
         let place = u32::try_from(self.apps.len()).expect("fewer apps than a checkpoint may have bytes");
-        self.apps.push(OpenApp { id, windows: Windows::default(), pending: Vec::new(), pending_runs: 0 });
+        self.apps.push(OpenApp {
+            id,
+            routes: OpenRoutes::default(),
+            cells: Cells::default(),
+            pending: Vec::new(),
+            pending_runs: 0,
+            pending_cells: [0; 4],
+        });
         self.index.insert_unique(hash, place, |place| self::hash(self.apps[*place as usize].id.as_str()));
         place
     }
 }
 
 impl OpenApp {
-    /// Buffers events.
+    /// Buffers events without details.
     #[inline]
     pub fn add(&mut self, events: impl Iterator<Item = Pending>) {
         let before = self.pending.len();
         self.pending.extend(events);
-        let changes =
-            self.pending[before.saturating_sub(1)..].windows(2).filter(|pair| pair[0].window != pair[1].window);
+        let pairs = self.pending[before.saturating_sub(1)..].windows(2);
+        let changes = pairs.filter(|pair| pair[0].cell().window() != pair[1].cell().window());
         self.pending_runs += changes.count() + usize::from(before == 0 && !self.pending.is_empty());
     }
 
-    /// An estimate of the bytes that the buffered events add to a checkpoint, never less than half of them.
+    /// Buffers an event that has a route or an outcome.
+    #[inline]
+    pub fn add_detailed(&mut self, event: Pending) {
+        let bit = event.cell().hash() >> 56;
+        self.pending_cells[bit as usize / 64] |= 1 << (bit % 64);
+        self.add(std::iter::once(event));
+    }
+
+    /// Merges the rollup of a sampled event into its cell. Returns about how many more bytes that takes in a checkpoint.
+    pub fn add_weighted(&mut self, cell: CellKey, event: &Rollup, config: &SketchConfig) -> usize {
+        self.cells.change(cell, |rollup| rollup.merge_whole(event, config))
+    }
+
+    /// An estimate of the bytes that the buffered events and the names of routes add to a checkpoint, never less than half of them.
     pub fn pending_bytes(&self) -> usize {
-        // An event may stand in its quarter and in the sketch of its hour.
-        let copies = 1 + usize::from(self.pending.last().is_some_and(|event| event.window.quarter().is_some()));
-        copies * PENDING_BYTES * self.pending.len() + PENDING_RUN_BYTES * self.pending_runs
+        let window = self.pending.last().map(|event| event.cell().window());
+        // An event may stand in its quarter and in the sketch of its hour, and a run of events in its hour and in its minute.
+        let event_copies = 1 + usize::from(window.is_some_and(|window| window.quarter().is_some()));
+        let run_copies = 1 + usize::from(window.is_some_and(|window| window.minute().is_some()));
+        let cells: u32 = self.pending_cells.iter().map(|bits| bits.count_ones()).sum();
+        event_copies * PENDING_BYTES * self.pending.len()
+            + run_copies * PENDING_RUN_BYTES * self.pending_runs
+            + CELL_BYTES * cells as usize
+            + self.routes.bytes()
     }
 
     /// How many events are buffered.
@@ -167,76 +164,56 @@ impl OpenApp {
         self.pending.len()
     }
 
-    /// Records the buffered events in their windows. Returns about how many more bytes these take in a checkpoint.
+    /// Records the buffered events in their cells. Returns about how many more bytes these take in a checkpoint.
     pub fn record_pending(&mut self, config: &SketchConfig) -> usize {
-        let bytes = self.windows.record(&mut self.pending, config);
+        let bytes = self.cells.record(&mut self.pending, config);
         self.pending.clear();
         self.pending_runs = 0;
+        self.pending_cells = [0; 4];
         bytes
     }
 
-    /// The deltas of these hours, ascending, buffered events included.
-    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup)> {
-        let mut windows = Windows(self.windows.0.iter().filter(|(hour, _)| hours.contains(hour)).cloned().collect());
-        let mut pending: Vec<_> =
-            self.pending.iter().filter(|event| hours.contains(&event.window.hour())).copied().collect();
-        windows.record(&mut pending, config);
-        windows.0
+    /// Returns the cells that `is_wanted` selects, ascending, buffered events included.
+    pub fn cells(&self, is_wanted: impl Fn(CellKey) -> bool, config: &SketchConfig) -> Vec<(CellKey, Rollup)> {
+        self.cells.with_pending(&self.pending, is_wanted, config)
+    }
+
+    /// Returns the deltas of these hours, ascending, each with the cells that have a route or a minute.
+    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup, Vec<Cell>)> {
+        let mut deltas: Vec<(Hour, Rollup, Vec<Cell>)> = Vec::new();
+        for (key, rollup) in self.cells(|key| hours.contains(&key.window().hour()), config) {
+            let (window, route) = (key.window(), self.routes.get(key.route()));
+            if deltas.last().is_none_or(|(hour, ..)| *hour != window.hour()) {
+                deltas.push((window.hour(), Rollup::default(), Vec::new()));
+            }
+            let (_, delta, cells) = deltas.last_mut().expect("it was just added");
+            if route.is_some() || window.minute().is_some() {
+                delta.merge_in(window.quarter(), &rollup, config);
+                cells.push(Cell { route: route.cloned(), minute: window.minute(), rollup });
+            } else if delta.count() == 0 && window.quarter().is_none() {
+                // The usual case for history, where a copy would be most of the work.
+                *delta = rollup;
+            } else {
+                delta.merge_in(window.quarter(), &rollup, config);
+            }
+        }
+        deltas
+    }
+
+    /// Returns the keys of the cells that have an event, in no order, some of them several times.
+    pub fn keys(&self) -> impl Iterator<Item = CellKey> {
+        self.cells.keys().chain(self.pending.iter().map(|event| event.cell()))
     }
 
     /// The hours that have an event, in no order, some of them several times.
     pub fn filled_hours(&self) -> impl Iterator<Item = Hour> {
-        self.windows.0.iter().map(|(hour, _)| *hour).chain(self.pending.iter().map(|event| event.window.hour()))
+        self.keys().map(|key| key.window().hour())
     }
 
     /// The first and the last hour that has an event.
     pub fn span(&self) -> Option<(Hour, Hour)> {
-        let windows = self.windows.0.first().zip(self.windows.0.last()).map(|((first, _), (last, _))| (*first, *last));
-        self.pending.iter().fold(windows, |span, event| {
-            let hour = event.window.hour();
-            let (first, last) = span.unwrap_or((hour, hour));
-            Some((first.min(hour), last.max(hour)))
-        })
+        self.filled_hours().min().zip(self.filled_hours().max())
     }
-}
-
-impl Windows {
-    /// Records events, each in its window. Returns about how many more bytes the windows take in a checkpoint.
-    fn record(&mut self, events: &mut [Pending], config: &SketchConfig) -> usize {
-        events.sort_unstable_by_key(|event| event.window);
-        let grown = events.chunk_by(|one, other| one.window == other.window).map(|events| {
-            let (key, late) = (events[0].window, events.iter().filter(|event| event.is_late).count());
-            let window = self.window(key.hour());
-            let bytes_before = encoded_bytes(window);
-            window.record_in(key.quarter(), events.iter().map(|event| event.value), late, config);
-            encoded_bytes(window).saturating_sub(bytes_before)
-        });
-        grown.sum()
-    }
-
-    /// The delta of an hour, which is added if it is missing.
-    fn window(&mut self, hour: Hour) -> &mut Rollup {
-        let place = match self.0.last() {
-            Some((last, _)) if *last == hour => self.0.len() - 1,
-            _ => self.0.binary_search_by_key(&hour, |(hour, _)| *hour).unwrap_or_else(|place| {
-                self.0.insert(place, (hour, Rollup::default()));
-                place
-            }),
-        };
-        &mut self.0[place].1
-    }
-}
-
-/// An estimate of the bytes that a delta takes in a checkpoint, never less than half of them. An empty delta takes none.
-fn encoded_bytes(delta: &Rollup) -> usize {
-    let own = |rollup: &Rollup| match rollup.values() {
-        Values::Exact(values) if values.is_empty() => 0,
-        // Far more than a window takes there, so that many small ones, as history has them, do not fill the memory.
-        Values::Exact(values) => 64 + 6 * values.len(),
-        // Bins with values take three or four bytes. Empty ones between them take none, but are counted here too.
-        Values::Sketch(sketch) => 32 + 3 * sketch.width(),
-    };
-    own(delta) + delta.quarters().map_or(0, |quarters| quarters.iter().map(own).sum())
 }
 
 /// The low bits of XXH3 are the app's slot, and a partition's apps share many of them. The hash table needs bits that differ, so
@@ -248,21 +225,12 @@ fn hash(name: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::windows::cells::WindowKey;
+    use hourmark_model::domain::{Minute, Outcome, ResponseTime, Window};
 
     fn event(hour: u32, value: u64) -> Pending {
-        let window = WindowKey::at(Hour(hour).start(), Window::Hour);
-        Pending { window, is_late: value.is_multiple_of(2), value: ResponseTime(value) }
-    }
-
-    #[test]
-    fn a_key_has_the_hour_and_the_quarter_of_any_time() {
-        for (time, place) in [(EventTime(0), 0), (EventTime(4_500_000), 1), (EventTime(EventTime::end().0 - 1), 3)] {
-            let [whole, part] = [Window::Hour, Window::Quarter].map(|window| WindowKey::at(time, window));
-            assert_eq!(
-                (whole.hour(), whole.quarter(), part.hour(), part.quarter()),
-                (time.hour(), None, time.hour(), Some(place))
-            );
-        }
+        let window = WindowKey::at(Hour(hour).start(), Window::Hour, &(Minute(0)..Minute(0)));
+        Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, value.is_multiple_of(2), ResponseTime(value))
     }
 
     #[test]
@@ -312,7 +280,10 @@ mod tests {
         }
         let [six, seven] = expected;
         assert_eq!(app.span(), Some((Hour(6), Hour(7))));
-        assert_eq!(app.deltas(&(Hour(0)..Hour(9)), &config), [(Hour(6), six), (Hour(7), seven.clone())]);
-        assert_eq!(app.deltas(&(Hour(7)..Hour(8)), &config), [(Hour(7), seven)]);
+        assert_eq!(
+            app.deltas(&(Hour(0)..Hour(9)), &config),
+            [(Hour(6), six, vec![]), (Hour(7), seven.clone(), vec![])]
+        );
+        assert_eq!(app.deltas(&(Hour(7)..Hour(8)), &config), [(Hour(7), seven, vec![])]);
     }
 }

@@ -3,17 +3,23 @@
 //! A table holds *deltas*: what a stretch of the log adds to the stored rollups. Deltas may be merged in any order. What matters
 //! is that each entry is folded into exactly one table whose checkpoint is applied.
 
+use super::cells::{CellKey, Pending, WindowKey};
+use super::hour_set::HourSet;
 use super::imports::{Arrival, Imports};
-use super::open_apps::{OpenApp, OpenApps, PENDING_MAX, Pending, WindowKey};
+use super::open_apps::{OpenApps, PENDING_MAX};
+use super::routes::{RouteName, RoutePlaces, StoredRoutes};
+use super::scan;
 use super::watermark::Watermark;
 use hourmark_model::domain::{
-    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, ResponseTime, Rollup, SketchConfig, Window,
+    Acceptance, AppId, EventTime, Hour, MS_PER_HOUR, Minute, Outcome, ResponseTime, Rollup, SketchConfig, Weight,
+    Window,
 };
 use hourmark_model::format;
 use hourmark_model::format::{
-    AppHours, AppSelection, Batch, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned, Tally,
+    AppHours, AppSelection, Batch, Cell, Detail, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned,
+    SeriesPage, SeriesSelection, Tally,
 };
-use std::ops::{Bound, Range, RangeBounds};
+use std::ops::{Bound, Range};
 
 /// Deltas by app and hour, how many events they count, and the entries that could not be folded.
 #[derive(Debug)]
@@ -27,19 +33,29 @@ pub struct WindowTable {
     pending_max: usize,
     /// Whether events are recorded in the quarters of their hours too.
     window: Window,
+    /// Events from this hour on are recorded in their minutes too.
+    minutes_from: Option<Hour>,
+    /// Whether any batch had routes, outcomes or weights.
+    has_details: bool,
     /// See [`WindowTable::bytes`].
     bytes: usize,
 }
 
+type Deltas = Vec<(AppId, Hour, Rollup)>;
+
 /// Says which hours of an app, around an hour, got events before a table began.
 pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> FilledHours + 'a;
 
-/// What came before a table, as far as it decides which events are late.
+/// What came before a table, as far as it decides which events are late and which routes have a place.
 pub struct History<'a> {
     /// The imports that are under way.
     pub imports: &'a mut Imports,
     /// The hours that had events.
     pub earlier: &'a EarlierHours<'a>,
+    /// The routes that have a place.
+    pub places: &'a mut RoutePlaces,
+    /// The routes that have stored rollups.
+    pub stored_routes: &'a StoredRoutes<'a>,
 }
 
 impl Default for WindowTable {
@@ -52,6 +68,8 @@ impl Default for WindowTable {
             late: 0,
             pending_max: PENDING_MAX,
             window: Window::Hour,
+            minutes_from: None,
+            has_details: false,
             bytes: 0,
         }
     }
@@ -69,6 +87,11 @@ impl WindowTable {
         self.window = window;
     }
 
+    /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off.
+    pub(crate) fn set_minutes_from(&mut self, first: Option<Hour>) {
+        self.minutes_from = first;
+    }
+
     /// Folds an entry into a table that nothing came before, see [`WindowTable::fold_after`].
     pub fn fold(
         &mut self,
@@ -78,7 +101,12 @@ impl WindowTable {
         config: &SketchConfig,
     ) -> Result<(), format::Error> {
         let none = FilledHours { span: Hour(0)..Hour(u32::MAX), hours: Vec::new() };
-        let history = History { imports: &mut Imports::default(), earlier: &|_, _| none.clone() };
+        let history = History {
+            imports: &mut Imports::default(),
+            earlier: &|_, _| none.clone(),
+            places: &mut RoutePlaces::default(),
+            stored_routes: &|_, _| Vec::new(),
+        };
         self.fold_after(history, entry, acceptance, watermark, config)
     }
 
@@ -108,9 +136,17 @@ impl WindowTable {
         }
         let counted: u64 = batches.iter().map(|(_, batch)| batch.events()).sum();
         let (stamp_ms, sealed_hours) = (entry.stamp_ms, watermark.sealed_hours());
+        // Minutes far in the future would not expire, and the disk budget would remove the present ones first.
+        let minutes_end = Minute::all_of(Hour(EventTime(stamp_ms).hour().0.saturating_add(1))).end;
+        let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {
-            let mut pass = Pass { arrival: Arrival { part, stamp_ms, sealed_hours }, watermark, config };
-            batch.for_each_app(|app_id, events| self.fold_app(app_id, events, &mut pass, &mut history));
+            self.has_details |= Batch::has_details(&part.batch);
+            let arrival = Arrival { part, stamp_ms, sealed_hours };
+            let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
+            let mut pass = Pass { arrival, watermark, config, minutes: minutes.clone(), routes };
+            batch.for_each_app_with_details(|app_id, events, details| {
+                self.fold_app(app_id, events, details, &mut pass, &mut history);
+            });
         }
         self.tally.counted += counted;
         self.tally.duplicate += entry.events() - counted;
@@ -165,17 +201,27 @@ impl WindowTable {
 
     /// All deltas, ascending by app and hour.
     pub fn deltas(&self, config: &SketchConfig) -> Vec<(AppId, Hour, Rollup)> {
-        let mut deltas = Vec::new();
-        for app in self.apps.sorted() {
-            let hours = app.deltas(&(Hour(0)..Hour(u32::MAX)), config);
-            deltas.extend(hours.into_iter().map(|(hour, delta)| (app.id.clone(), hour, delta)));
-        }
-        deltas
+        self.deltas_with_cells(config).0
+    }
+
+    /// Returns the same deltas, and the cells of each.
+    pub(crate) fn deltas_with_cells(&self, config: &SketchConfig) -> (Deltas, Vec<Vec<Cell>>) {
+        let all = Hour(0)..Hour(u32::MAX);
+        let of_apps = self.apps.sorted().into_iter().flat_map(|app| {
+            app.deltas(&all, config).into_iter().map(|(hour, delta, cells)| ((app.id.clone(), hour, delta), cells))
+        });
+        of_apps.unzip()
+    }
+
+    /// Returns whether any of its events came with routes, outcomes or weights.
+    pub(crate) fn has_details(&self) -> bool {
+        self.has_details
     }
 
     /// The deltas of one app's hours.
     pub fn hours(&self, app: &AppId, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup)> {
-        self.apps.find(app.as_str()).map_or_else(Vec::new, |app| app.deltas(hours, config))
+        let deltas = self.apps.find(app.as_str()).map_or_else(Vec::new, |app| app.deltas(hours, config));
+        deltas.into_iter().map(|(hour, delta, _)| (hour, delta)).collect()
     }
 
     /// The hours in which it has events of the app, in no order.
@@ -203,31 +249,21 @@ impl WindowTable {
 
     /// A page of a scan.
     pub fn scan(&self, selection: &ScanSelection, config: &SketchConfig) -> Scanned {
-        let ScanSelection { apps: filter, periods, reads_max, .. } = selection;
-        let names = (selection.first_name(), Bound::Unbounded);
-        let is_on_page = |app: &&OpenApp| RangeBounds::<str>::contains(&names, app.id.as_str());
-        let apps = match filter.is_prefix {
-            true => self.apps.first(names.0, &filter.text, reads_max.saturating_add(1)),
-            false => self.apps.find(&filter.text).filter(is_on_page).into_iter().collect(),
-        };
-        let (mut scanned, mut reads, span) = (Scanned::default(), 0, periods.span());
-        for (place, app) in apps.iter().enumerate() {
-            // Apps that are not wanted count towards the limit too: folding waits for this.
-            let deltas = if filter.has(app.id.as_str()) { app.deltas(&span, config) } else { Vec::new() };
-            deltas.iter().for_each(|(hour, delta)| scanned.add(&app.id, *hour, delta, periods, config));
-            reads += 1 + deltas.len();
-            if reads >= *reads_max && place + 1 < apps.len() {
-                return Scanned { through: Some(app.id.clone()), ..scanned };
-            }
-        }
-        scanned
+        self.series(&selection.into(), config).into()
     }
 
-    /// Folds one app's events: buffers them, and records them in their windows whenever the buffer is full.
+    /// Returns a page of a scan of series.
+    pub fn series(&self, selection: &SeriesSelection, config: &SketchConfig) -> SeriesPage {
+        scan::page(&self.apps, selection, config)
+    }
+
+    /// Folds one app's events: buffers them, and records them in their cells whenever the buffer is full. `details`: one for each event,
+    /// or none.
     fn fold_app(
         &mut self,
         app_id: &str,
         events: &[(EventTime, ResponseTime)],
+        details: &[Detail],
         pass: &mut Pass<'_>,
         history: &mut History<'_>,
     ) {
@@ -253,27 +289,53 @@ impl WindowTable {
             };
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
-        let mut rest = events;
-        while !rest.is_empty() {
-            let room = self.pending_max - app.pending();
-            let (events, others) = rest.split_at(room.min(rest.len()));
-            rest = others;
-            self.bytes -= app.pending_bytes();
-            let (mut late, length) = (0, self.window);
-            app.add(events.iter().map(|(time, value)| {
-                let window = WindowKey::at(*time, length);
-                let hour = window.hour();
-                let is_late = u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour));
-                late += u64::from(is_late);
-                Pending { window, is_late, value: *value }
-            }));
-            self.late += late;
-            if app.pending() >= self.pending_max {
-                self.bytes += app.record_pending(pass.config);
+        let (length, config, mut late) = (self.window, pass.config, 0);
+        let mut place = |time: EventTime| {
+            let window = WindowKey::at(time, length, &pass.minutes);
+            let is_late = is_late(window.hour(), sealed_hours, gaps);
+            late += u64::from(is_late);
+            (window, is_late)
+        };
+        let mut done = 0;
+        self.bytes -= app.pending_bytes();
+        while done < events.len() {
+            let next = done..events.len().min(done + self.pending_max - app.pending());
+            done = next.end;
+            if details.is_empty() {
+                app.add(events[next].iter().map(|(time, value)| {
+                    let (window, is_late) = place(*time);
+                    Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value)
+                }));
+            } else {
+                for ((time, value), detail) in events[next.clone()].iter().zip(&details[next]) {
+                    let ((window, is_late), day) = (place(*time), time.hour().day());
+                    let route = (detail.route as usize).checked_sub(1).map_or(0, |place| {
+                        let route = pass.routes[place];
+                        app.routes
+                            .number(route, day, || history.places.admit(&app.id, day, route, history.stored_routes))
+                    });
+                    let cell = CellKey::new(window, route);
+                    if detail.weight == Weight::ONE {
+                        app.add_detailed(Pending::new(cell, detail.outcome, is_late, *value));
+                    } else {
+                        let event = Rollup::weighted(*value, detail.weight, detail.outcome, is_late, config);
+                        self.bytes += app.add_weighted(cell, &event, config);
+                    }
+                }
             }
-            self.bytes += app.pending_bytes();
+            if app.pending() >= self.pending_max {
+                self.bytes += app.record_pending(config);
+            }
         }
+        self.bytes += app.pending_bytes();
+        self.late += late;
     }
+}
+
+/// `gaps`: the hours that an import fills.
+#[inline]
+fn is_late(hour: Hour, sealed_hours: u64, gaps: Option<&HourSet>) -> bool {
+    u64::from(hour.0) < sealed_hours && !gaps.is_some_and(|gaps| gaps.contains(hour))
 }
 
 /// What is needed to fold the events of one part.
@@ -281,146 +343,11 @@ struct Pass<'a> {
     arrival: Arrival<'a>,
     watermark: &'a mut Watermark,
     config: &'a SketchConfig,
+    /// The minutes that are kept apart.
+    minutes: Range<Minute>,
+    /// The routes of its batch.
+    routes: Vec<RouteName<'a>>,
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use hourmark_model::domain::MS_PER_HOUR;
-    use hourmark_model::format::{BatchBuilder, Part};
-    use proptest::prelude::*;
-
-    fn part(events: &[(&str, u64, u64)]) -> Part {
-        let mut batch = BatchBuilder::default();
-        for (app, time, value) in events {
-            batch.add(app, EventTime(*time), ResponseTime(*value));
-        }
-        Part { identity: None, events: u32::try_from(events.len()).unwrap(), batch: batch.finish() }
-    }
-
-    fn entry(parts: Vec<Part>) -> EventsEntry {
-        EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: u64::MAX, parts }
-    }
-
-    fn fold(
-        table: &mut WindowTable,
-        entry: &EventsEntry,
-        acceptance: &Acceptance,
-        watermark: &mut Watermark,
-    ) -> Result<(), format::Error> {
-        table.fold(entry, acceptance, watermark, &SketchConfig::default())
-    }
-
-    const HOUR: u64 = MS_PER_HOUR;
-
-    #[test]
-    fn events_go_to_their_app_and_hour() {
-        let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
-        let entry = entry(vec![part(&[("a", 5, 1), ("b", HOUR - 1, 2), ("a", HOUR, 3), ("a", 6, 4)])]);
-        fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
-        let deltas = table.deltas(&SketchConfig::default());
-        let deltas: Vec<_> = deltas.iter().map(|(app, hour, delta)| (app.as_str(), hour.0, delta.count())).collect();
-        assert_eq!(deltas, [("a", 0, 2), ("a", 1, 1), ("b", 0, 1)]);
-        assert_eq!(table.tally(), Tally { counted: 4, duplicate: 0, quarantined: 0 });
-        assert_eq!(watermark.reached_ms(), HOUR);
-        assert!(table.bytes() > 0);
-    }
-
-    #[test]
-    fn parts_that_do_not_count_are_only_tallied() {
-        let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
-        let entry = entry(vec![part(&[("a", 5, 1)]), part(&[("b", 9, 2), ("b", 9, 2)])]);
-        fold(&mut table, &entry, &Acceptance::Some([true, false].into()), &mut watermark).unwrap();
-        fold(&mut table, &entry, &Acceptance::Nothing, &mut watermark).unwrap();
-        assert_eq!(table.tally(), Tally { counted: 1, duplicate: 5, quarantined: 0 });
-        assert!(!table.knows(&AppId::new("b").unwrap()));
-    }
-
-    #[test]
-    fn late_event_is_folded_and_marked() {
-        let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(10 * HOUR, HOUR));
-        let entry = entry(vec![part(&[("a", 0, 1), ("a", 9 * HOUR, 1)])]);
-        fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
-        let deltas = table.deltas(&SketchConfig::default());
-        let late: Vec<_> = deltas.iter().map(|(_, hour, delta)| (hour.0, delta.late())).collect();
-        assert_eq!((table.late(), late), (1, vec![(0, 1), (9, 0)]));
-    }
-
-    #[test]
-    fn tables_that_record_at_once_and_others_hold_the_same() {
-        let (mut table, mut at_once) = (WindowTable::default(), WindowTable::recording_at_once());
-        let events: Vec<_> = (0..2 * PENDING_MAX as u64 + 9).map(|i| ("a", i % 7 * HOUR, i)).collect();
-        let entry = entry(vec![part(&events), part(&[("b", 5, 1)])]);
-        for table in [&mut table, &mut at_once] {
-            fold(table, &entry, &Acceptance::All, &mut Watermark::new(4 * HOUR, HOUR)).unwrap();
-        }
-        let config = SketchConfig::default();
-        assert_eq!(table.deltas(&config), at_once.deltas(&config));
-        assert_eq!(table.late(), at_once.late());
-        let waiting = ["a", "b"].map(|app| [&table, &at_once].map(|table| table.apps.find(app).unwrap().pending()));
-        assert_eq!(waiting, [[9, 0], [1, 0]]);
-    }
-
-    #[test]
-    fn damaged_batch_leaves_nothing_of_its_entry_behind() {
-        let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
-        let mut damaged = part(&[("b", 5, 1)]);
-        damaged.batch = Bytes::from([&damaged.batch[..damaged.batch.len() - 1], &[0x55]].concat());
-        let entry = entry(vec![part(&[("a", 5, 1)]), damaged]);
-        assert!(fold(&mut table, &entry, &Acceptance::All, &mut watermark).is_err());
-        assert!(table.is_empty() && table.deltas(&SketchConfig::default()).is_empty());
-        assert_eq!(watermark.reached_ms(), 0);
-    }
-
-    #[test]
-    fn apps_are_listed_by_prefix_behind_a_cursor() {
-        let (mut table, mut watermark) = (WindowTable::default(), Watermark::new(0, HOUR));
-        let entry = entry(vec![part(&[
-            ("b1", 0, 1),
-            ("b3", 3 * HOUR, 1),
-            ("b2", 0, 1),
-            ("b2", 2 * HOUR, 1),
-            ("a", 0, 1),
-            ("c", 0, 1),
-        ])]);
-        fold(&mut table, &entry, &Acceptance::All, &mut watermark).unwrap();
-        let names = |prefix: &str, after: Option<&str>, apps_max| -> Vec<String> {
-            let selection = AppSelection { prefix: prefix.to_owned(), after: after.map(str::to_owned), apps_max };
-            let apps = table.apps(&selection).into_iter();
-            apps.map(|AppHours { app, first, last }| format!("{app} {}-{}", first.0, last.0)).collect()
-        };
-        assert_eq!(names("b", None, 2), ["b1 0-0", "b2 0-2"]);
-        assert_eq!(names("b", Some("b1"), 9), ["b2 0-2", "b3 3-3"]);
-        assert_eq!(names("", Some("b3"), 9), ["c 0-0"]);
-    }
-
-    proptest! {
-        /// The aggregator relies on this to keep a checkpoint within the largest entry that the log accepts.
-        #[test]
-        fn a_table_says_at_least_half_of_what_its_checkpoint_takes(
-            apps in 1usize..4,
-            hours in prop::collection::vec(0u64..500_000, 1..5),
-            at_once: bool,
-            values_max in prop_oneof![Just(ResponseTime::MAX.0), Just(1_000_000_000), Just(1)],
-            events in prop::collection::vec((any::<usize>(), any::<usize>(), any::<u64>()), 1..900),
-        ) {
-            const HEAD_BYTES: usize = 64;
-            let mut table = if at_once { WindowTable::recording_at_once() } else { WindowTable::default() };
-            let events: Vec<_> = events
-                .iter()
-                .map(|(app, hour, value)| {
-                    (["a", "bb", "ccc"][app % apps], hours[hour % hours.len()] * HOUR, value % (values_max + 1))
-                })
-                .collect();
-            for events in events.chunks(50) {
-                let entry = entry(vec![part(events)]);
-                fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
-                let deltas = table.deltas(&SketchConfig::default());
-                let checkpoint = format::Checkpoint { deltas, ..format::Checkpoint::default() };
-                let bytes = checkpoint.encode().len();
-                prop_assert!(2 * table.bytes() + HEAD_BYTES >= bytes, "{} said, {bytes} taken", table.bytes());
-            }
-        }
-    }
-}
+mod tests;

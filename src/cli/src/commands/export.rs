@@ -4,8 +4,8 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output::times::{Cut, Step, Times};
 use crate::process::{quoted, tell};
 use crate::queries::client::{QueryClient, QueryFlags};
-use crate::queries::flags::{Measures, Parameters, Range, Selection, as_flags};
-use crate::queries::hints;
+use crate::queries::flags::{Filter, Measures, Parameters, Range, Selection, as_flags};
+use crate::queries::{hints, notes};
 use crate::signals::Signals;
 use hourmark_client::Download;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 Examples:
   hourmark export apps.csv --last 7d
   hourmark export days.parquet --from 2026-11-01 --step day --tz Europe/Paris
+  hourmark export routes.csv --group-by route --last 1h --step 5m
   hourmark export --format ndjson --step hour --below 300 | jq .below.share
 
 FILE is replaced only when the export is complete. When writing to stdout, exit code 4 means that the export is incomplete.")]
@@ -42,6 +43,11 @@ pub struct Arguments {
     /// Export only this app
     #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     app: Option<String>,
+    /// Write one row per route instead of one per app
+    #[arg(long, value_name = "FIELD", value_parser = ["route"], conflicts_with = "route")]
+    group_by: Option<String>,
+    #[command(flatten)]
+    filter: Filter,
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
@@ -52,14 +58,19 @@ impl Arguments {
     /// What is asked, apart from the range.
     fn parameters(&self, format: Option<&str>) -> Parameters {
         let step = Some(self.step.name().to_owned()).filter(|_| self.step != Step::Total);
-        let own = vec![("format", format.map(str::to_owned)), ("step", step), ("app_id", self.app.clone())];
-        [own, self.selection.parameters(), self.measures.parameters()].concat()
+        let own = vec![
+            ("format", format.map(str::to_owned)),
+            ("step", step),
+            ("app_id", self.app.clone()),
+            ("group_by", self.group_by.clone()),
+        ];
+        [own, self.selection.parameters(), self.filter.parameters(), self.measures.parameters()].concat()
     }
 }
 
 /// Asks, and writes the answer as it comes.
 pub async fn run(arguments: &Arguments) -> Outcome {
-    let Arguments { range, selection, app, .. } = arguments;
+    let Arguments { range, selection, app, filter, .. } = arguments;
     let path = arguments.file.as_deref().filter(|path| *path != Path::new("-"));
     let format = arguments.format.as_deref().map_or_else(|| format_of(path), Ok)?;
     if format == "parquet" && path.is_none() && std::io::stdout().is_terminal() {
@@ -70,6 +81,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         asker.download("export", [arguments.parameters(Some(format)), range.parameters(None)].concat()).await?;
     let times: Times = download.required_header("hourmark-range")?;
     download.header::<Cut>("hourmark-cut").iter().for_each(|cut| tell(clock.cut(cut)));
+    notes::overflow(download.header("hourmark-overflowed")).into_iter().for_each(tell);
+    let answered = vec![("from", Some(times.from.clone())), ("to", Some(times.to.clone()))];
     let lines = match path {
         Some(path) => save(&mut download, path).await?,
         None => copy(&mut download, &mut std::io::stdout(), "stdout").await?,
@@ -84,10 +97,14 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         let kept = [arguments.parameters(arguments.format.as_deref()), vec![("tz", range.zone())]].concat();
         let again = format!("export {}{}", name.as_deref().unwrap_or("-"), as_flags(&kept));
         let hint = match app {
-            Some(app) => hints::for_app(&asker, app, &clock).await,
-            None => hints::for_range(&asker, selection, &clock, None, &again).await,
+            Some(app) => hints::for_events(&asker, app, filter, answered, &clock).await,
+            None if filter.is_empty() && arguments.group_by.is_none() => {
+                hints::for_range(&asker, selection, &clock, None, &again).await
+            }
+            None => String::new(),
         };
-        tell(format_args!("no events {times}, so the export has no rows{hint}"));
+        let which = if arguments.group_by.is_some() { " with a route" } else { "" };
+        tell(format_args!("no events{which}{} {times}, so the export has no rows{hint}", filter.label()));
     } else if let Some((name, rows)) = name.zip(rows) {
         tell(format_args!("{name}: {rows} {} {times}", if rows == 1 { "row" } else { "rows" }));
     }

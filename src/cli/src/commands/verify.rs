@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Requests a digest of each replica from every node. Replicas at the same `consumed_offset` must have the same digest.
 /// Every event in the log must be counted, a duplicate, quarantined or pending. Pending events come after
 /// `consumed_offset` and are counted at the next checkpoint. JSON output also shows how many counted events were erased
-/// or have expired.
+/// or have expired. A sampled event counts once here, whatever its weight.
 ///
 /// While events are arriving, replicas can be at different offsets. The command retries until the offsets match.
 ///

@@ -12,6 +12,10 @@ pub enum Statistic {
     Count,
     /// The number of events that arrived after their hour was sealed.
     Late,
+    /// The number of failures.
+    Errors,
+    /// The share of failures among the events with a known outcome.
+    ErrorRate,
     /// The sum of all response times.
     Sum,
     /// The mean response time.
@@ -37,6 +41,8 @@ impl Statistic {
     pub fn named(name: &str) -> Option<Statistic> {
         Some(match name {
             "count" => Statistic::Count,
+            "error_count" => Statistic::Errors,
+            "error_rate" => Statistic::ErrorRate,
             "sum" => Statistic::Sum,
             "average" => Statistic::Average,
             "min" => Statistic::Min,
@@ -58,6 +64,9 @@ impl Statistic {
         let Some(first) = rows.first() else { return Vec::new() };
         let mut all = vec![Statistic::Count];
         all.extend(rows.iter().any(|row| row.late > 0).then_some(Statistic::Late));
+        if rows.iter().any(|row| row.error_count.is_some()) {
+            all.extend([Statistic::Errors, Statistic::ErrorRate]);
+        }
         all.extend([Statistic::Average, Statistic::Min]);
         let mut quantiles: Vec<f64> = first.quantiles.iter().map(|quantile| quantile.q).chain([0.5]).collect();
         quantiles.sort_by(f64::total_cmp);
@@ -76,6 +85,7 @@ impl Statistic {
         match self {
             Statistic::Quantile(q) => format!("p{}", format!("{q}e2").parse().unwrap_or(q)),
             Statistic::Below => format!("<{}ms", row.below.as_ref().map_or(0.0, |below| below.limit_ms)),
+            Statistic::ErrorRate => "error rate".to_owned(),
             Statistic::Budget => "budget spent".to_owned(),
             other => format!("{other:?}").to_lowercase(),
         }
@@ -87,6 +97,8 @@ impl Statistic {
         match self {
             Statistic::Count => Some(row.count as f64),
             Statistic::Late => Some(row.late as f64),
+            Statistic::Errors => Some(row.error_count? as f64),
+            Statistic::ErrorRate => row.error_rate,
             Statistic::Sum => ms(&row.sum_ms),
             Statistic::Average => ms(&row.average_ms),
             Statistic::Min => ms(&row.min_ms),
@@ -101,7 +113,7 @@ impl Statistic {
 
     /// Whether it is a response time.
     pub fn is_time(self) -> bool {
-        !matches!(self, Statistic::Count | Statistic::Late | Statistic::Below | Statistic::Budget | Statistic::Apdex)
+        (Statistic::Sum..=Statistic::Max).contains(&self)
     }
 
     /// A value of it. Shares are rounded against the app, so that 100% means all.
@@ -109,7 +121,8 @@ impl Statistic {
         // A double may lie just beside the decimal that it stands for.
         let down = |scale: f64| (value * scale + 1e-9).floor();
         match self {
-            Statistic::Count | Statistic::Late => format!("{value}"),
+            Statistic::Count | Statistic::Late | Statistic::Errors => format!("{value}"),
+            Statistic::ErrorRate => format!("{:.2}%", (value * 1e4 - 1e-9).ceil().abs() / 100.0),
             Statistic::Below => format!("{:.2}%", down(1e4) / 100.0),
             Statistic::Budget => format!("{}%", (value * 100.0 - 1e-9).ceil().abs()),
             Statistic::Apdex => format!("{:.2}", down(100.0) / 100.0),
@@ -133,9 +146,11 @@ impl Statistic {
         let decimals = decimals(rows.iter().filter_map(|row| self.of(row)));
         let rank = match self {
             Statistic::Count | Statistic::Sum | Statistic::Below | Statistic::Budget | Statistic::Apdex => NEEDED,
+            Statistic::ErrorRate => NEEDED,
             Statistic::Quantile(_) | Statistic::Median if is_asked => NEEDED,
             Statistic::Median | Statistic::Quantile(0.99) => 1,
             Statistic::Quantile(0.95) | Statistic::Average => 2,
+            Statistic::Errors => 4,
             Statistic::Max => 5,
             Statistic::Late | Statistic::Quantile(_) => 6,
             Statistic::Min => 7,
@@ -153,11 +168,15 @@ impl Statistic {
             Statistic::Quantile(q) => {
                 row.quantiles.iter().position(|one| one.q == q).and_then(|at| change.quantiles.get(at))
             }
-            Statistic::Below | Statistic::Budget => change.below.as_ref(),
+            Statistic::Below => change.below.as_ref(),
             Statistic::Apdex => change.apdex.as_ref(),
             _ => None,
         };
-        if now == before || estimated.is_some_and(|change| change.direction == "within_bounds") {
+        // Failures spend the budget too, so the change of `below` does not decide it.
+        let budgets = row.slo.as_ref().zip(change.before.slo.as_ref()).filter(|_| self == Statistic::Budget);
+        let overlaps =
+            budgets.is_some_and(|(one, other)| one.spent_low <= other.spent_high && other.spent_low <= one.spent_high);
+        if now == before || overlaps || estimated.is_some_and(|change| change.direction == "within_bounds") {
             return "same".to_owned().into();
         }
         let text = match (now / before - 1.0) * 100.0 {
@@ -172,6 +191,12 @@ impl Statistic {
         };
         Cell { text, tone }
     }
+}
+
+/// Returns the column of the counts by status, if any row has them. It is the first to be left out.
+pub fn status_column(rows: &[&Row]) -> Option<Column> {
+    let cells: Vec<_> = rows.iter().map(|row| row.status_counts()).collect();
+    cells.iter().any(|cell| !cell.is_empty()).then(|| Column::left("statuses", 8, cells.into_iter()))
 }
 
 /// Decimals for response times that stand in one column: three digits of the smallest, unless the largest would get long.
@@ -200,6 +225,7 @@ mod tests {
         );
         assert_eq!([0.0, 0.07, 1.0001].map(|spent| Statistic::Budget.text(spent, 0)), ["0%", "7%", "101%"]);
         assert_eq!(Statistic::Apdex.text(0.999, 0), "0.99");
+        assert_eq!([0.0, 1e-7, 0.07].map(|rate| Statistic::ErrorRate.text(rate, 0)), ["0.00%", "0.01%", "7.00%"]);
     }
 
     #[test]

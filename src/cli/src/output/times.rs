@@ -22,7 +22,7 @@ pub struct Cut {
     pub asked: Times,
     /// The range that the result covers, in whole windows.
     pub answered: Times,
-    /// The window length: `1h` or `15m`.
+    /// The window length: `1h`, `15m`, `5m` or `1m`.
     pub window: String,
 }
 
@@ -31,12 +31,22 @@ impl Cut {
     pub fn is_in_hours(&self) -> bool {
         self.window == "1h"
     }
+
+    /// Returns the step that is one window long.
+    fn step(&self) -> Step {
+        let steps = [Step::Minute, Step::FiveMinutes, Step::Quarter];
+        steps.into_iter().find(|step| step.name() == self.window).unwrap_or(Step::Hour)
+    }
 }
 
 /// What a row is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 #[allow(missing_docs, reason = "clap would print doc comments of the variants in --help")]
 pub enum Step {
+    #[value(name = "1m")]
+    Minute,
+    #[value(name = "5m")]
+    FiveMinutes,
     #[value(name = "15m")]
     Quarter,
     Hour,
@@ -50,6 +60,8 @@ impl Step {
     /// Its value in flags and parameters.
     pub fn name(self) -> &'static str {
         match self {
+            Step::Minute => "1m",
+            Step::FiveMinutes => "5m",
             Step::Quarter => "15m",
             Step::Hour => "hour",
             Step::Day => "day",
@@ -61,12 +73,21 @@ impl Step {
 
     /// The word for one step in a table.
     pub fn noun(self) -> &'static str {
-        if self == Step::Quarter { "15-minute window" } else { self.name() }
+        match self {
+            Step::Minute => "minute",
+            Step::FiveMinutes => "5-minute window",
+            Step::Quarter => "15-minute window",
+            _ => self.name(),
+        }
     }
 
     /// The field of the JSON output that lists the steps.
     pub fn json_field(self) -> String {
-        if self == Step::Quarter { "quarters".to_owned() } else { format!("{}s", self.name()) }
+        match self {
+            Step::FiveMinutes => "five_minutes".to_owned(),
+            Step::Quarter => "quarters".to_owned(),
+            _ => format!("{}s", self.noun()),
+        }
     }
 }
 
@@ -112,11 +133,13 @@ impl Clock {
     /// Formats the note that a range was rounded to whole windows.
     pub fn cut(&self, cut @ Cut { asked, answered, .. }: &Cut) -> String {
         let is_same = |one: &str, other: &str| self.at(one) == self.at(other);
-        let window = if cut.is_in_hours() { "hour" } else { "15-minute window" };
+        let (step, window) = (cut.step(), cut.step().noun());
         if is_same(&answered.from, &answered.to) {
             format!("note: no {window} starts in this range: use a wider range")
         } else if is_same(&asked.from, &answered.from) && is_same(&asked.to, &answered.to) {
             format!("note: each step starts with the first {window} after midnight in {}", self.0)
+        } else if self.place(&answered.from, step) > self.place(&asked.from, step) + 1 {
+            format!("note: earlier hours have no minutes, so the result is {}", self.range(answered))
         } else {
             format!("note: range rounded to whole {window}s, {}", self.range(answered))
         }
@@ -164,6 +187,8 @@ impl Clock {
         let (second, day) = (self.at(time).timestamp().as_second(), self.first_day(time, step));
         let days = Date::ZERO.duration_until(day).as_hours() / 24;
         match step {
+            Step::Minute => second / 60,
+            Step::FiveMinutes => second / 300,
             Step::Quarter => second / 900,
             Step::Hour | Step::Total => second / 3600,
             Step::Day => days,
@@ -199,6 +224,20 @@ mod tests {
     fn steps_that_follow_each_other_have_places_that_do() {
         let apart = |step| paris().place("2026-10-31T23:00:00Z", step) - paris().place("2026-10-24T22:00:00Z", step);
         assert_eq!([Step::Quarter, Step::Hour, Step::Day, Step::Week, Step::Month].map(apart), [676, 169, 7, 1, 1]);
+        assert_eq!([Step::Minute, Step::FiveMinutes].map(apart), [10_140, 2028]);
+    }
+
+    #[test]
+    fn a_cut_names_its_window_or_the_missing_minutes() {
+        let note = |asked: &str, window: &str| {
+            let times =
+                |from: &str| Times { from: format!("2026-11-22T{from}Z"), to: "2026-11-22T21:00:00Z".to_owned() };
+            Clock::new(None).cut(&Cut { asked: times(asked), answered: times("20:00:00"), window: window.to_owned() })
+        };
+        let range = "from 2026-11-22 20:00 to 21:00 UTC";
+        assert_eq!(note("19:59:30", "1m"), format!("note: range rounded to whole minutes, {range}"));
+        assert_eq!(note("19:56:00", "5m"), format!("note: range rounded to whole 5-minute windows, {range}"));
+        assert_eq!(note("19:30:00", "1m"), format!("note: earlier hours have no minutes, so the result is {range}"));
     }
 
     #[test]

@@ -106,7 +106,7 @@ fn failure(error: Error) -> Failure {
 fn in_flags(message: &str) -> Option<String> {
     let (name, why) = message.strip_prefix("parameter ")?.split_once(": ").filter(|(name, _)| *name != "app_id")?;
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
-    let why = ["from", "to", "last", "compare", "below"].into_iter().fold(why.to_owned(), named);
+    let why = ["from", "to", "last", "compare", "below"].into_iter().fold(why.replace("step=", "--step "), named);
     let older = if matches!(why.as_str(), "unknown parameter" | "is not known here") {
         "\nThe node may run an older version than this command."
     } else {

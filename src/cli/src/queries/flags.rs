@@ -48,6 +48,18 @@ pub struct Selection {
     pub contains: Option<String>,
 }
 
+/// Filters on the events of an app.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "Events")]
+pub struct Filter {
+    /// Include only this route, such as 'GET /cart/{id}'. `hourmark top --app APP --group-by route` lists the routes
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub route: Option<String>,
+    /// Include only successful or only failed requests
+    #[arg(long, value_parser = ["ok", "error"])]
+    pub outcome: Option<String>,
+}
+
 /// The statistics to compute.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Statistics")]
@@ -58,7 +70,7 @@ pub struct Measures {
     /// Show the share of events that were faster than this: 300 (ms), 300ms or 0.3s
     #[arg(long, value_name = "LIMIT")]
     below: Option<String>,
-    /// Show the error budget spent, given the share of events that must be faster than --below: 99.9 or 0.999
+    /// Show the error budget spent, given the share of events that must not fail and be faster than --below: 99.9 or 0.999
     #[arg(long, value_name = "SHARE", requires = "below")]
     slo: Option<String>,
     /// Show the Apdex score for this target: 300 (ms), 300ms or 0.3s
@@ -142,6 +154,24 @@ impl Selection {
     /// Whether a name has what `--contains` asks for. `/v1/apps` selects by prefix only.
     pub fn is_contained_in(&self, name: &str) -> bool {
         self.contains.as_ref().is_none_or(|part| name.to_ascii_lowercase().contains(&part.to_ascii_lowercase()))
+    }
+}
+
+impl Filter {
+    /// Returns its parameters.
+    pub fn parameters(&self) -> Parameters {
+        vec![("route", self.route.clone()), ("outcome", self.outcome.clone())]
+    }
+
+    /// Returns whether it includes all events.
+    pub fn is_empty(&self) -> bool {
+        self.route.is_none() && self.outcome.is_none()
+    }
+
+    /// Describes it for a title or a message, with a leading blank: ` (route GET /cart, outcome ok)`. Empty without a filter.
+    pub fn label(&self) -> String {
+        let given = self.parameters().into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
+        if self.is_empty() { String::new() } else { format!(" ({})", given.collect::<Vec<_>>().join(", ")) }
     }
 }
 

@@ -1,10 +1,13 @@
 //! What to type next when a question finds nothing. The work is bounded, and a hint that cannot be had is left out.
 
 use super::client::{App, QueryClient};
-use super::flags::{Compare, Parameters, Selection, as_flags};
+use super::flags::{Compare, Filter, Parameters, Selection, as_flags};
+use super::notes;
+use super::row::Row;
 use crate::output::times::Clock;
 use crate::process::quoted;
 use futures::future::join_all;
+use hourmark_model::domain::Route;
 use jiff::ToSpan as _;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -25,14 +28,61 @@ pub async fn for_app(asker: &QueryClient<'_>, name: &str, clock: &Clock) -> Stri
             let (first, last) = (clock.minute(&first_hour), clock.minute(&last_hour));
             return Some(format!("\nThe app has events in the hours from {first} to {last} {}.", clock.zone()));
         }
-        let near: Vec<_> = nearest(name, &candidates(asker, name).await).into_iter().map(quoted).collect();
-        Some(match near.split_last() {
-            None => format!("\nTo list all apps:\n  {}", asker.command("apps")),
-            Some((only, [])) => format!("\nDid you mean {only}?"),
-            Some((last, others)) => format!("\nDid you mean {} or {last}?", others.join(", ")),
-        })
+        let near = suggestion(name, &candidates(asker, name).await);
+        Some(near.unwrap_or_else(|| format!("\nTo list all apps:\n  {}", asker.command("apps"))))
     };
     tokio::time::timeout(TIME_MAX, hint).await.ok().flatten().unwrap_or_default()
+}
+
+/// Like [`for_app`], for a query with a filter. If the app has events in the range, the lines say why none of them passed the filter.
+pub async fn for_events(
+    asker: &QueryClient<'_>,
+    app: &str,
+    filter: &Filter,
+    range: Parameters,
+    clock: &Clock,
+) -> String {
+    if !filter.is_empty()
+        && let Ok(Some(hint)) = tokio::time::timeout(TIME_MAX, for_filter(asker, app, filter, range)).await
+    {
+        return hint;
+    }
+    for_app(asker, app, clock).await
+}
+
+#[derive(Deserialize)]
+struct Routes {
+    #[serde(default)]
+    routes: Vec<Row>,
+    total: Option<Row>,
+    overflowed: Option<bool>,
+}
+
+/// Returns `None` if the app has no events in the range at all.
+async fn for_filter(asker: &QueryClient<'_>, app: &str, filter: &Filter, mut range: Parameters) -> Option<String> {
+    // Ranking the routes of all time would be slow.
+    if range.iter().all(|(name, value)| *name == "tz" || value.is_none()) {
+        range = vec![("from", Some(asker.app(app).await.ok()??.last_hour))];
+    }
+    let ranking = [vec![("app_id", Some(app.to_owned())), ("group_by", Some("route".to_owned()))], range].concat();
+    let size = vec![("by", Some("count".to_owned())), ("limit", Some("1000".to_owned()))];
+    let found: Routes = asker.get("top", [ranking.clone(), size].concat()).await.ok()?;
+    if found.total?.outcome_count.is_none() && filter.outcome.is_some() {
+        return Some("\nThe app's events have neither a status nor an error field.".to_owned());
+    }
+    let mut route = String::new();
+    Route::write_name("", filter.route.as_deref().unwrap_or_default(), &mut route);
+    let names: BTreeSet<String> = found.routes.into_iter().filter_map(|row| row.route).collect();
+    if route.is_empty() || names.contains(&route) {
+        return Some(String::new());
+    }
+    if names.is_empty() {
+        return Some("\nThe app's events have no route field.".to_owned());
+    }
+    let near = suggestion(&route, &names).unwrap_or_default();
+    let overflow = notes::overflow(found.overflowed).map(|note| format!("\n{note}")).unwrap_or_default();
+    let command = asker.command(&format!("top{}", as_flags(&ranking)));
+    Some(format!("{near}{overflow}\nTo list the app's routes:\n  {command}"))
 }
 
 /// Lines for a range in which no selected app has events: when the newest are, and the command `words` for that day, or week if it
@@ -108,6 +158,15 @@ async fn candidates(asker: &QueryClient<'_>, name: &str) -> BTreeSet<String> {
     let ask = |(what, parameters)| tokio::time::timeout(TIME_MAX / 2, asker.get::<Names>(what, parameters));
     let pages = join_all(questions.into_iter().map(ask)).await.into_iter().flatten().flatten();
     pages.chain([first]).flat_map(|page| page.apps).map(|app| app.app_id).collect()
+}
+
+/// Returns the line that suggests the nearest names, if any are near.
+fn suggestion(name: &str, candidates: &BTreeSet<String>) -> Option<String> {
+    let near: Vec<_> = nearest(name, candidates).into_iter().map(quoted).collect();
+    Some(match near.split_last()? {
+        (only, []) => format!("\nDid you mean {only}?"),
+        (last, others) => format!("\nDid you mean {} or {last}?", others.join(", ")),
+    })
 }
 
 /// The names that are fewest slips away, one in three letters at most; or else those that have the name in them.

@@ -3,4 +3,5 @@
 pub mod client;
 pub mod flags;
 pub mod hints;
+pub mod notes;
 pub mod row;

@@ -5,12 +5,14 @@ use crate::failure::Failure;
 use crate::output::times::{Cut, Times};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use std::collections::BTreeMap;
 
-/// An hour, a step, a summary or an app of a ranking. Numbers are kept as text: parsing and printing one could change its digits.
+/// An hour, a step, a summary or an app or route of a ranking. Numbers are kept as text: parsing and printing one could change its digits.
 #[derive(Deserialize)]
 pub struct Row {
     #[serde(default)]
     pub app_id: String,
+    pub route: Option<String>,
     /// When it begins.
     #[serde(default, alias = "hour")]
     pub from: String,
@@ -26,6 +28,12 @@ pub struct Row {
     pub median_ms: Box<RawValue>,
     pub sum_ms: Box<RawValue>,
     pub quantiles: Vec<Quantile>,
+    pub error_count: Option<u64>,
+    pub error_rate: Option<f64>,
+    pub outcome_count: Option<u64>,
+    pub statuses: Option<BTreeMap<u16, u64>>,
+    /// The events that were really received. It is present only if the numbers are estimates.
+    pub sample_count: Option<u64>,
     pub below: Option<Below>,
     pub apdex: Option<Apdex>,
     pub slo: Option<Slo>,
@@ -33,6 +41,7 @@ pub struct Row {
     pub compared: Option<Times>,
     pub curve: Option<Vec<Option<f64>>>,
     pub cut: Option<Cut>,
+    pub overflowed: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -86,8 +95,44 @@ impl Row {
         serde_json::from_str(rollup.get()).map_err(unreadable)
     }
 
-    /// The names and values of its numbers in CSV, with all digits. If it `is_compared`, the earlier ones follow, or empty cells.
+    /// Returns the counts by status, as in `200=12 500=3`.
+    pub fn status_counts(&self) -> String {
+        let counts: Vec<_> =
+            self.statuses.iter().flatten().map(|(status, count)| format!("{status}={count}")).collect();
+        counts.join(" ")
+    }
+
+    /// Returns the names and values of its numbers in CSV, with all digits. If it `is_compared`, the earlier numbers follow each group.
+    ///
+    /// Outcomes come after all older columns, because scripts may address columns by position.
     pub fn columns(&self, is_compared: bool) -> Vec<(String, String)> {
+        let mut columns = Vec::new();
+        for group in [Row::latency_columns, Row::outcome_columns] {
+            let own = group(self);
+            columns.extend_from_slice(&own);
+            if is_compared {
+                let mut before = self.change.iter().flat_map(|change| group(&change.before)).map(|(_, value)| value);
+                columns
+                    .extend(own.iter().map(|(name, _)| (format!("before_{name}"), before.next().unwrap_or_default())));
+            }
+        }
+        columns
+    }
+
+    /// An unknown value is an empty cell.
+    fn outcome_columns(&self) -> Vec<(String, String)> {
+        let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
+        let columns = [
+            ("error_count", count(self.error_count)),
+            ("error_rate", self.error_rate.map(|rate| rate.to_string()).unwrap_or_default()),
+            ("outcome_count", count(self.outcome_count)),
+            ("statuses", self.status_counts()),
+            ("sample_count", count(self.sample_count)),
+        ];
+        columns.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    fn latency_columns(&self) -> Vec<(String, String)> {
         let named = |name: &str, value: &dyn ToString| (name.to_owned(), value.to_string());
         let mut columns = vec![
             named("count", &self.count),
@@ -106,11 +151,6 @@ impl Row {
         );
         columns.extend(self.apdex.iter().map(|apdex| named("apdex_value", &apdex.value)));
         columns.extend(self.slo.iter().map(|slo| named("slo_spent", &slo.spent)));
-        if is_compared {
-            let mut before = self.change.iter().flat_map(|change| change.before.columns(false)).map(|(_, value)| value);
-            let earlier = |(name, _): &(String, String)| (format!("before_{name}"), before.next().unwrap_or_default());
-            columns.extend(columns.iter().map(earlier).collect::<Vec<_>>());
-        }
         columns
     }
 }

@@ -16,12 +16,12 @@
 //! - An attempt sends each partition at most one part.
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
+use super::source::{Hashing, Source};
 use super::{Error, Intake, Receipt};
 use crate::admission::Permit;
 use crate::append::AppendError;
 use crate::authorization;
 use crate::batcher::Outcome;
-use crate::body::Body;
 use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
@@ -36,6 +36,8 @@ use tokio::time::Instant;
 /// The delivery of one request.
 pub(super) struct Delivery<'a> {
     pub(super) intake: &'a Intake,
+    /// See [`Submission::is_strict`](super::Submission::is_strict).
+    pub(super) is_strict: bool,
     /// When the request fails if a part is not durable yet.
     pub(super) deadline: Instant,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
@@ -57,10 +59,14 @@ struct HomeDecision {
 
 impl Delivery<'_> {
     /// Delivers a request without an identity. If the client sends it again, its events count again.
-    pub(super) async fn deliver_anonymous(&self, body: Body, limits: TimeLimits) -> Result<Receipt, Error> {
-        let is_strict = body.is_strict;
-        let (mut request, _) = self.intake.read(body, limits, self.intake.shared.append.slots(), &self.permit).await?;
-        if is_strict {
+    pub(super) async fn deliver_anonymous(
+        &self,
+        source: Arc<dyn Source>,
+        limits: TimeLimits,
+    ) -> Result<Receipt, Error> {
+        let slots = self.intake.shared.append.slots();
+        let (mut request, _) = self.intake.read(source, Hashing::Skipped, limits, slots, &self.permit).await?;
+        if self.is_strict {
             self.reject_unless_all_valid(&mut request)?;
         }
         self.authorize(&request).await?;
@@ -74,11 +80,11 @@ impl Delivery<'_> {
     /// Delivers a request with an identity: first to the home partition, then to the others.
     pub(super) async fn deliver_identified(
         &self,
-        body: Body,
+        source: Arc<dyn Source>,
         limits: TimeLimits,
         producer: (ProducerId, Sequence),
     ) -> Result<Receipt, Error> {
-        let decision = match self.send_to_home(body, limits, producer).await? {
+        let decision = match self.send_to_home(source, limits, producer).await? {
             ControlFlow::Continue(decision) => decision,
             ControlFlow::Break(rejections) => return Ok(Receipt { rejections, ..Receipt::default() }),
         };
@@ -98,7 +104,7 @@ impl Delivery<'_> {
     /// the fixed body.
     async fn send_to_home(
         &self,
-        body: Body,
+        source: Arc<dyn Source>,
         limits: TimeLimits,
         (producer, sequence): (ProducerId, Sequence),
     ) -> Result<ControlFlow<Rejections, HomeDecision>, Error> {
@@ -106,8 +112,9 @@ impl Delivery<'_> {
         let home = slots[usize::from(producer.slot())];
         let expiry = self.intake.shared.append.expiry();
 
-        let (mut request, body_hash) = self.intake.read(body.clone(), limits, slots.clone(), &self.permit).await?;
-        if body.is_strict && self.reject_unless_all_valid(&mut request)? {
+        let (mut request, body_hash) =
+            self.intake.read(source.clone(), Hashing::Needed, limits, slots.clone(), &self.permit).await?;
+        if self.is_strict && self.reject_unless_all_valid(&mut request)? {
             assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
             return Ok(ControlFlow::Break(request.rejections));
         }
@@ -126,7 +133,8 @@ impl Delivery<'_> {
             && first_limits != stored_limits
         {
             let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
-            let (reparsed, reparsed_hash) = self.intake.read(body, retry_limits, slots.clone(), &self.permit).await?;
+            let (reparsed, reparsed_hash) =
+                self.intake.read(source, Hashing::Needed, retry_limits, slots.clone(), &self.permit).await?;
             assert_eq!(reparsed_hash, body_hash, "the hash of a body must not depend on the time limits");
             // Other limits may let in events of other apps. The quota was charged already.
             authorization::check_scope(&reparsed, self.permit.allowance())?;

@@ -6,7 +6,7 @@ use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};
 use bytes::Bytes;
 use futures::future::join_all;
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::slot_of;
+use hourmark_model::domain::{Details, Event, ResponseTime, slot_of};
 use hourmark_readers::{Format, Reason};
 
 struct Site {
@@ -164,10 +164,10 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
         [(Format::Lines, ""), (Format::Json, "application/json"), (Format::Batch, "application/vnd.hourmark.batch")];
     for text in ["", "x", &lines(1), &lines(100), &lines(5000), &format!("{}x", lines(5000))] {
         for (format, mark) in formats {
-            let body =
-                Body { format, encoding: Encoding::Identity, bytes: Bytes::from(text.to_owned()), is_strict: false };
+            let source = Arc::new(Native { format, bytes: Bytes::from(text.to_owned()), weight_field: None });
+            let permit = Arc::new(permit());
             let (_, hash) =
-                site.intake.read(body, TimeLimits::NONE, site.log.slots(), &Arc::new(permit())).await.unwrap();
+                site.intake.read(source, Hashing::Needed, TimeLimits::NONE, site.log.slots(), &permit).await.unwrap();
             let hashed = format!("{text}{mark}");
             assert_eq!(hash, xxhash_rust::xxh3::xxh3_64(hashed.as_bytes()), "{format:?} of {} bytes", text.len());
         }
@@ -424,4 +424,79 @@ async fn a_large_compressed_body_is_read_like_any_other() {
     let body = Body { format: Format::Lines, encoding: Encoding::Zstd, bytes: compressed.into(), is_strict: false };
     assert_eq!(site.intake.accept(body, None, permit).await.unwrap().accepted, 50_000);
     assert_eq!(site.log.events().len(), 50_000);
+}
+
+/// Events as a protocol would give them: app, time and response time.
+struct Typed(Vec<(&'static str, u64, u64)>);
+
+impl Source for Typed {
+    fn bytes(&self) -> usize {
+        0
+    }
+
+    fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
+        for (record, &(app_id, time, value)) in (1..).zip(&self.0) {
+            let details = Details { route: "/cart/7", ..Details::default() };
+            sink.push(record, &Event { app_id, time: EventTime(time), response_time: ResponseTime(value), details });
+        }
+        hash.update(b"the message");
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn typed_events_are_checked_and_a_retry_has_the_time_limits_of_the_first_attempt() {
+    let log = Arc::<FakeLog>::default();
+    let events = vec![("a", NOON_MS, 1), ("a", NOON_MS + 120_000, 1), ("", NOON_MS, 1), ("a", NOON_MS, u64::MAX)];
+    let source = Arc::new(Typed(events));
+    let rejected = [(2, Reason::TimestampInFuture), (3, Reason::BadAppId), (4, Reason::ResponseTimeOutOfRange)];
+    for (minutes, counts) in [(1, (1, 0)), (5, (0, 1))] {
+        let producer = Some((ProducerId::new("p").unwrap(), Sequence(1)));
+        let submission = Submission { source: source.clone(), producer, is_strict: false };
+        let receipt = Site::ahead(&log, minutes).intake.submit(submission, permit()).await.unwrap();
+        assert_eq!((receipt.accepted, receipt.duplicate), counts);
+        assert_eq!(receipt.rejections.listed, rejected);
+    }
+    assert_eq!(log.details(), [("/cart/{id}".to_owned(), None, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_released_calls_for_a_table_give_the_same_receipt_and_hash_as_the_single_call() {
+    let site = Site::new();
+    let table = format!("app,time,took_ms,status\na,2261-01-01T00:00:00Z,1,200\na,soon,1,200\nb,{NOON_MS},1,500\n");
+    let sent = || {
+        let bytes = Bytes::from(table.clone());
+        let mut permit = permit();
+        permit.grow(bytes.len()).unwrap();
+        (
+            Sent { declared: Declared::Table, encoding: Encoding::Identity, bytes, mapping: None, is_strict: false },
+            permit,
+        )
+    };
+    let producer = || Some((ProducerId::new("p").unwrap(), Sequence(1)));
+    let (first, permit) = sent();
+    let (body, permit, mut translation) = site.intake.translate(first, permit).await.unwrap();
+    let mut released = site.intake.accept(body.unwrap(), producer(), permit).await.unwrap();
+    site.intake.translate_back(&mut translation, &mut released).await;
+    assert_eq!(released.rejections.listed, [(2, Reason::TimestampInFuture), (3, Reason::BadTimestamp)]);
+
+    let (retry, permit) = sent();
+    let (receipt, _) = site.intake.detect_and_submit(retry, None, producer(), permit).await.unwrap();
+    assert_eq!((released.accepted, receipt.accepted, receipt.duplicate), (1, 0, 1));
+    assert_eq!(receipt.rejections.listed, released.rejections.listed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_is_too_large_only_with_its_details_is_stored_without_them() {
+    // Each event takes 255 bytes of its partition's batch, and 3 more for its details.
+    let apps = (0..).map(|app| format!("{app:0250}")).filter(|app| slot_of(app).is_multiple_of(PARTITIONS));
+    let rest = format!(r#""timestamp":{NOON_MS},"response_time_ms":1,"route":"/a","status":500"#);
+    let lines: String = apps.take(16_400).map(|app| format!(r#"{{"app_id":"{app}",{rest}}}"#) + "\n").collect();
+    let site = Site::new();
+    for counts in [(16_400, 0), (0, 16_400)] {
+        let receipt = site.send_as(&lines, Some(("p", 1))).await.unwrap();
+        assert_eq!((receipt.accepted, receipt.duplicate), counts);
+        assert_eq!(receipt.rejections.warnings, [DETAILS_DROPPED]);
+    }
+    assert!(site.log.details().is_empty());
 }

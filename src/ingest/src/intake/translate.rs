@@ -1,25 +1,27 @@
-//! Makes of whatever a client has sent a body that [`Intake::accept`] takes, and of the receipt one for what was sent.
-//!
-//! The usual events pass as they are. All else becomes a batch, and so meets the same limits and checks, and counts once in the same way.
+//! Detects the format of whatever a client has sent, and submits its events.
 
-use super::{Error, Intake, Receipt};
+use super::source::{Converted, Native, Source, catching_panics};
+use super::{Error, Intake, Receipt, Submission};
 use crate::admission::Permit;
 use crate::body::{Body, DecompressError};
-use crate::request::BatchTooLarge;
+use crate::request::check_size;
 use crate::{authorization, body};
 use bytes::Bytes;
-use hourmark_model::format::{BATCH_BYTES_MAX, Batch};
+use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_model::format::Batch;
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Encoded, Encoding, Format, HELD_BYTES_MAX, Layout, Mapping, OptionStyle, PARQUET_MAGIC, Plan,
-    REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise, recognise_lines,
+    Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX,
+    Rejections, compression_of, has_own_names, recognise, recognise_lines,
 };
 use memchr::memmem::Finder;
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// The start of a body in which the names of the usual events are looked for.
 const GLANCE_BYTES: usize = 1024;
+
+const FIELDS_OF_BATCH: &str = "field parameters do not apply to a binary batch: send the batch without them";
 
 static OWN_NAMES: LazyLock<[Finder<'static>; 3]> =
     LazyLock::new(|| ["\"app_id\"", "\"timestamp\"", "\"response_time_ms\""].map(Finder::new));
@@ -101,38 +103,60 @@ pub struct Translation {
     origin: Option<Box<Origin>>,
 }
 
-/// What a batch was made of.
+/// What [`Intake::translate`] has made a batch of.
 #[derive(Debug)]
 struct Origin {
-    layout: Layout,
-    lines: Bytes,
+    converted: Converted,
     rejections: Rejections,
     /// The name of the request's API key.
     key: Option<String>,
 }
 
-/// The body is `None` if the request is strict and has failed already.
-type Translated = (Option<Body>, Permit, Translation);
+/// A body whose format is known.
+enum Detected {
+    Native(Body),
+    Converted(Converted),
+}
+
+type Detection = (Detected, Permit, Translation);
 
 impl Intake {
-    /// Translates a body, off the async threads unless a glance shows that it needs none. `permit` must have reserved its bytes.
-    pub async fn translate(&self, sent: Sent, permit: Permit) -> Result<Translated, Error> {
+    /// Like [`Intake::submit`] for a body in any format. `weight_field`: the field with the weight of each event, if they are sampled.
+    pub async fn detect_and_submit(
+        &self,
+        sent: Sent,
+        weight_field: Option<String>,
+        producer: Option<(ProducerId, Sequence)>,
+        permit: Permit,
+    ) -> Result<(Receipt, Translation), Error> {
+        if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
+            return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
+        }
+        let (detected, mut permit, translation) = self.detect(sent, permit).await?;
+        let source: Arc<dyn Source> = match detected {
+            Detected::Native(mut body) => {
+                (body, permit) = self.decompress(body, permit).await?;
+                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field })
+            }
+            Detected::Converted(Converted { layout, lines }) => {
+                Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })
+            }
+        };
+        let receipt = self.submit(Submission { source, producer, is_strict: translation.is_strict }, permit).await?;
+        Ok((receipt, translation))
+    }
+
+    /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
+    async fn detect(&self, sent: Sent, permit: Permit) -> Result<Detection, Error> {
         if let Some(format) = sent.usual_format() {
             return Ok(sent.unchanged(format, permit, None));
         }
         let intake = self.clone();
         let worker = Box::pin(self.shared.workers.acquire(permit.allowance().key_name())).await;
-        let translate = move || {
-            // The readers are for bytes of any kind. If one fails all the same, that must cost one request and not the node.
-            let translated =
-                std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| intake.translate_now(sent, permit)));
-            translated
-                .unwrap_or_else(|_| Err(Error::Unread("the parser failed, which is a bug in Hourmark".to_owned())))
-        };
-        Box::pin(worker.run(translate)).await
+        Box::pin(worker.run(move || catching_panics(|| intake.detect_now(sent, permit)))).await
     }
 
-    fn translate_now(&self, mut sent: Sent, mut permit: Permit) -> Result<Translated, Error> {
+    fn detect_now(&self, mut sent: Sent, mut permit: Permit) -> Result<Detection, Error> {
         let bytes_max = self.settings().body_bytes_max;
         sent.bytes = body::decompress(
             sent.bytes,
@@ -170,23 +194,9 @@ impl Intake {
                 error => error.into(),
             })?;
         permit.shrink(sent.bytes.len());
-        let Encoded { batch, mut rejections, .. } = plan.layout.encode(&lines);
-        permit.allowance().count_rejected_lines(rejections.count);
-        if batch.len() > BATCH_BYTES_MAX {
-            return Err(BatchTooLarge { bytes: batch.len() }.into());
-        }
-        if sent.is_strict && rejections.count > 0 && !batch.is_empty() {
-            Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
-        }
-        authorization::unname_others(&mut rejections, permit.allowance());
-        // `accept` counts the bytes of the batch.
-        self.shared.metrics.bytes.inc_by(sent.bytes.len().saturating_sub(batch.len()) as u64);
-        let (read_as, is_strict) = (plan.describe(), sent.is_strict);
-        let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: batch, is_strict };
-        let body = Some(body).filter(|_| !is_strict || rejections.count == 0);
-        let key = permit.allowance().key_name().map(str::to_owned);
-        let origin = Some(Box::new(Origin { layout: plan.layout, lines, rejections, key }));
-        Ok((body, permit, Translation { read_as, hint: None, is_strict, origin }))
+        self.shared.metrics.bytes.inc_by(sent.bytes.len() as u64);
+        let translation = Translation { read_as: plan.describe(), is_strict: sent.is_strict, ..Translation::default() };
+        Ok((Detected::Converted(Converted { layout: plan.layout, lines }), permit, translation))
     }
 
     /// Counts the lines of a body that no reader takes as refused: agents read no answer, so the metrics are all that shows it.
@@ -199,8 +209,36 @@ impl Intake {
         }
         error
     }
+}
 
-    /// Makes the receipt for a batch one for the lines that it was made of.
+/// The released way to send other formats, in three calls. The server uses [`Intake::detect_and_submit`].
+impl Intake {
+    /// Converts a body to one for [`Intake::accept`], without the optional fields if it is not in the native format. The result is `None`
+    /// if the request is strict and has failed already. `permit` must have reserved the body's bytes.
+    pub async fn translate(&self, sent: Sent, permit: Permit) -> Result<(Option<Body>, Permit, Translation), Error> {
+        let (converted, permit, mut translation) = match self.detect(sent, permit).await? {
+            (Detected::Native(body), permit, translation) => return Ok((Some(body), permit, translation)),
+            (Detected::Converted(converted), permit, translation) => (converted, permit, translation),
+        };
+        let key = permit.allowance().key_name().map(str::to_owned);
+        let encode =
+            move || catching_panics(|| Ok((converted.layout.encode_without_details(&converted.lines), converted)));
+        let (Encoded { batch, mut rejections, .. }, converted) =
+            self.shared.workers.acquire(key.as_deref()).await.run(encode).await?;
+        permit.allowance().count_rejected_lines(rejections.count);
+        check_size(&batch)?;
+        let is_strict = translation.is_strict;
+        let has_failed = is_strict && rejections.count > 0;
+        if has_failed {
+            Batch::apps_of_own(&batch).try_for_each(|app| permit.allowance().check_app(app))?;
+        }
+        authorization::unname_others(&mut rejections, permit.allowance());
+        translation.origin = Some(Box::new(Origin { converted, rejections, key }));
+        let body = Body { format: Format::Batch, encoding: Encoding::Identity, bytes: batch, is_strict };
+        Ok(((!has_failed).then_some(body), permit, translation))
+    }
+
+    /// Makes the receipt for the batch of [`Intake::translate`] one for the lines that it was made of.
     pub async fn translate_back(&self, translation: &mut Translation, receipt: &mut Receipt) {
         let Some(origin) = translation.origin.take() else { return };
         self.count(&origin.rejections);
@@ -218,7 +256,8 @@ impl Intake {
 impl Origin {
     /// The refusals of the lines together with those of the batch, which name events by their places in it.
     fn with(self, of_batch: Rejections) -> Rejections {
-        let (places, mut all) = (self.layout.places(&self.lines), self.rejections);
+        let places = self.converted.layout.places(&self.converted.lines);
+        let mut all = self.rejections;
         let line = |place: u64| places.get((place as usize).wrapping_sub(1)).copied().unwrap_or(place);
         let listed: BTreeMap<_, _> =
             of_batch.listed.iter().map(|(place, reason)| (line(*place), *reason)).chain(all.listed).collect();
@@ -254,10 +293,10 @@ impl Sent {
         is_usual.then_some(format)
     }
 
-    fn unchanged(self, format: Format, permit: Permit, hint: Option<String>) -> Translated {
+    fn unchanged(self, format: Format, permit: Permit, hint: Option<String>) -> Detection {
         let Sent { encoding, bytes, is_strict, .. } = self;
         (
-            Some(Body { format, encoding, bytes, is_strict }),
+            Detected::Native(Body { format, encoding, bytes, is_strict }),
             permit,
             Translation { hint, is_strict, ..Translation::default() },
         )
@@ -267,11 +306,7 @@ impl Sent {
         let unmapped = Mapping { voice: OptionStyle::Parameters, ..Mapping::default() };
         let (mapping, text) = (self.mapping.as_deref().unwrap_or(&unmapped), self.bytes.trim_ascii());
         let planned = match self.declared {
-            Declared::Format(Format::Batch) => {
-                return Err(Error::Unread(
-                    "field parameters do not apply to a binary batch: send the batch without them".to_owned(),
-                ));
-            }
+            Declared::Format(Format::Batch) => return Err(Error::Unread(FIELDS_OF_BATCH.to_owned())),
             _ if text.starts_with(PARQUET_MAGIC) && text.ends_with(PARQUET_MAGIC) => {
                 // Its library allocates what a file claims to hold, which no budget here could limit.
                 return Err(Error::Unsupported(

@@ -4,15 +4,20 @@
 //! and grouping, and the results are equal to the last bit. Replicas rely on it.
 //!
 //! The rollup of an hour may also have one for each of its quarters. It has them as long as every value came with its quarter.
+//!
+//! A sampled event counts as many values as its weight says. [`Rollup::events`] is the number of events that were really received.
 
-use super::{NS_PER_MS, QUARTERS, ResponseTime, Sketch, SketchConfig, ratio};
+mod outcomes;
+
+use super::{NS_PER_MS, Outcome, QUARTERS, ResponseTime, Sketch, SketchConfig, Weight, ratio};
+use outcomes::Outcomes;
 
 /// Up to this many values are kept one by one, so that quantiles of small rollups are exact.
 pub const EXACT_VALUES_MAX: usize = 64;
 
-/// The largest count that is accepted from outside: a billion events a second for three days, all in one hour. Sums and merges of
-/// accepted rollups cannot overflow.
-const COUNT_MAX: u64 = 1 << 48;
+/// The largest count that is accepted from outside: a trillion events of the largest weight, all in one rollup. Its sum of
+/// nanoseconds cannot overflow.
+const COUNT_MAX: u64 = 1 << 56;
 
 /// Count, sum, extremes and distribution of a multiset of response times.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +30,10 @@ pub struct Rollup {
     values: Values,
     /// Together they have exactly the values above, and none has quarters itself.
     quarters: Option<Box<[Rollup; QUARTERS]>>,
+    outcomes: Option<Box<Outcomes>>,
+    /// The part of `count` that weights have added to the number of events.
+    extrapolated: u64,
+    has_minutes: bool,
 }
 
 /// The distribution of a rollup's values.
@@ -57,7 +66,7 @@ impl Rollup {
             min: ResponseTime(min),
             max: ResponseTime(max),
             values: Values::Exact(values),
-            quarters: None,
+            ..Rollup::default()
         })
     }
 
@@ -68,7 +77,15 @@ impl Rollup {
         let is_whole =
             (EXACT_VALUES_MAX as u64 + 1..=COUNT_MAX).contains(&count) && min <= max && max <= ResponseTime::MAX;
         let is_whole = is_whole && sums.contains(&sum_ns) && late <= count;
-        is_whole.then_some(Rollup { count, late, sum_ns, min, max, values: Values::Sketch(sketch), quarters: None })
+        is_whole.then_some(Rollup {
+            count,
+            late,
+            sum_ns,
+            min,
+            max,
+            values: Values::Sketch(sketch),
+            ..Rollup::default()
+        })
     }
 
     /// The rollup of an hour with these quarters, which have none of their own. `sketch`: that of all their values, if
@@ -92,9 +109,36 @@ impl Rollup {
         (whole.count == count && whole.has_own_sketch() == had_sketch).then_some(whole)
     }
 
+    /// Returns the rollup of one sampled event.
+    pub fn weighted(
+        value: ResponseTime,
+        weight: Weight,
+        outcome: Outcome,
+        is_late: bool,
+        config: &SketchConfig,
+    ) -> Rollup {
+        let count = u64::from(weight.get());
+        let mut rollup = Rollup::default();
+        rollup.add_outcome(outcome, count, |_| {});
+        let values = match usize::from(weight.get()) {
+            copies @ ..=EXACT_VALUES_MAX => Values::Exact(vec![value.0; copies]),
+            _ => Values::Sketch(Sketch::of_copies(value, count, config)),
+        };
+        let late = if is_late { count } else { 0 };
+        let sum_ns = u128::from(value.0) * u128::from(count);
+        Rollup { count, late, sum_ns, min: value, max: value, values, extrapolated: count - 1, ..rollup }
+    }
+
+    /// Attaches the decoded part of the count that weights have added. `None` if it would leave no event.
+    pub(crate) fn with_extrapolated(self, extrapolated: u64) -> Option<Rollup> {
+        (extrapolated < self.count.max(1)).then_some(Rollup { extrapolated, ..self })
+    }
+
     /// Adds one value.
     pub fn record(&mut self, value: ResponseTime, is_late: bool, config: &SketchConfig) {
         self.quarters = None;
+        self.has_minutes = false;
+        self.add_outcome(Outcome::UNKNOWN, 1, |_| {});
         self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
         self.count += 1;
@@ -127,13 +171,41 @@ impl Rollup {
             self.quarters = Some(Box::default());
         }
         match (&mut self.quarters, quarter) {
-            (Some(quarters), Some(place)) => quarters[usize::from(place)].record_all(values.clone(), late, config),
+            (Some(quarters), Some(place)) => {
+                quarters[usize::from(place)].record_all(Outcome::UNKNOWN, values.clone(), late, config)
+            }
             _ => self.quarters = None,
         }
-        self.record_all(values, late, config);
+        self.record_all(Outcome::UNKNOWN, values, late, config);
+    }
+
+    /// Adds values that have the same outcome, `late` of which were late. The result has no quarters.
+    pub fn record_with(
+        &mut self,
+        outcome: Outcome,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        late: usize,
+        config: &SketchConfig,
+    ) {
+        if values.len() > 0 {
+            self.quarters = None;
+            self.record_all(outcome, values, late, config);
+        }
     }
 
     fn record_all(
+        &mut self,
+        outcome: Outcome,
+        values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
+        late: usize,
+        config: &SketchConfig,
+    ) {
+        self.has_minutes = false;
+        self.add_outcome(outcome, values.len() as u64, |part| part.record_plain(values.clone(), late, config));
+        self.record_plain(values, late, config);
+    }
+
+    fn record_plain(
         &mut self,
         values: impl ExactSizeIterator<Item = ResponseTime> + Clone,
         late: usize,
@@ -176,16 +248,51 @@ impl Rollup {
             (_, others) if self.count == 0 => others.clone(),
             _ => None,
         };
+        let has_minutes = match (self.count, other.count) {
+            (_, 0) => self.has_minutes,
+            (0, _) => other.has_minutes,
+            _ => self.has_minutes && other.has_minutes,
+        };
         self.merge_whole(other, config);
         self.quarters = quarters;
+        self.has_minutes = has_minutes;
     }
 
-    /// Like [`Rollup::merge`] for a rollup of another hour or app: the result has no quarters.
-    pub fn merge_whole(&mut self, other: &Rollup, config: &SketchConfig) {
-        self.quarters = None;
+    /// Adds all values of `other` to one quarter (from 0), or to the whole hour.
+    pub fn merge_in(&mut self, quarter: Option<u8>, other: &Rollup, config: &SketchConfig) {
         if other.count == 0 {
             return;
         }
+        let quarters = if self.count == 0 { quarter.map(|_| Box::default()) } else { self.quarters.take() };
+        self.merge_whole(other, config);
+        self.quarters = quarters.zip(quarter).map(|(mut quarters, place)| {
+            quarters[usize::from(place)].merge_whole(other, config);
+            quarters
+        });
+    }
+
+    /// Like [`Rollup::merge`] for a rollup of another hour or app: the result has no quarters or minutes.
+    pub fn merge_whole(&mut self, other: &Rollup, config: &SketchConfig) {
+        self.quarters = None;
+        self.has_minutes = false;
+        if other.count > 0 {
+            self.merge_outcomes(other, config);
+            self.merge_plain(other, config);
+        }
+    }
+
+    /// Returns a copy without quarters and minutes.
+    pub(crate) fn without_quarters(&self) -> Rollup {
+        Rollup { outcomes: self.outcomes.clone(), ..self.plain() }
+    }
+
+    /// Returns a copy without quarters, outcomes and minutes.
+    pub(crate) fn plain(&self) -> Rollup {
+        Rollup { values: self.values.clone(), quarters: None, outcomes: None, has_minutes: false, ..*self }
+    }
+
+    fn merge_plain(&mut self, other: &Rollup, config: &SketchConfig) {
+        self.extrapolated += other.extrapolated;
         self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
         self.max = self.max.max(other.max);
         self.count += other.count;
@@ -219,7 +326,27 @@ impl Rollup {
         self.count
     }
 
-    /// How many of them arrived after their window had been sealed.
+    /// Returns how many events were received. It is less than the count if some of them had weights.
+    pub fn events(&self) -> u64 {
+        self.count - self.extrapolated
+    }
+
+    /// Returns whether weights have added to the count, so that all its numbers are estimates.
+    pub fn is_estimated(&self) -> bool {
+        self.extrapolated > 0
+    }
+
+    /// Returns whether each value of this hour was also stored in the rollup of its minute. The minutes may have expired since.
+    pub fn has_minutes(&self) -> bool {
+        self.has_minutes
+    }
+
+    /// Sets what [`Rollup::has_minutes`] returns.
+    pub fn set_has_minutes(&mut self, has_minutes: bool) {
+        self.has_minutes = has_minutes;
+    }
+
+    /// How many values arrived after their window had been sealed.
     pub fn late(&self) -> u64 {
         self.late
     }
@@ -267,6 +394,7 @@ impl Rollup {
     pub fn memory_bytes(&self) -> usize {
         size_of::<Rollup>()
             + self.quarters().into_iter().flatten().map(Rollup::memory_bytes).sum::<usize>()
+            + self.outcomes.as_ref().map_or(0, |outcomes| outcomes.memory_bytes())
             + match &self.values {
                 Values::Exact(exact) => exact.capacity() * size_of::<u64>(),
                 Values::Sketch(sketch) => sketch.memory_bytes(),
@@ -322,7 +450,7 @@ mod tests {
             of(0, 5000, max, min, 100),
             of(0, 5000, min, ResponseTime(u64::MAX), 100),
             of(0, 640, min, max, 64),
-            of(0, 1 << 50, min, max, COUNT_MAX + 1),
+            of(0, 1 << 58, min, max, COUNT_MAX + 1),
             Rollup::of_exact(2, vec![1]),
             Rollup::of_exact(0, vec![2, 1]),
             Rollup::of_exact(0, vec![ResponseTime::MAX.0 + 1]),

@@ -175,6 +175,27 @@ impl Sketch {
         sketch
     }
 
+    /// Returns a sketch of `count` equal values.
+    pub(super) fn of_copies(value: ResponseTime, count: u64, config: &SketchConfig) -> Sketch {
+        let Some(key) = config.bin(value) else { return Sketch::of_zeros(count) };
+        let mut sketch = Sketch::default();
+        sketch.add_to_bin(key, count);
+        sketch
+    }
+
+    /// Returns the sketch of the values that are not in `part`; `None` if `part` has values that this sketch lacks.
+    pub(crate) fn without(&self, part: &Sketch) -> Option<Sketch> {
+        let mut rest = Sketch::of_zeros(self.zeros.checked_sub(part.zeros)?);
+        let mut removed = part.bins().peekable();
+        for (key, count) in self.bins() {
+            let left = count.checked_sub(removed.next_if(|bin| bin.0 == key).map_or(0, |bin| bin.1))?;
+            if left > 0 {
+                rest.add_to_bin(key, left);
+            }
+        }
+        removed.next().is_none().then_some(rest)
+    }
+
     /// Adds one value.
     #[inline]
     pub fn add(&mut self, value: ResponseTime, config: &SketchConfig) {

@@ -56,6 +56,12 @@ impl Hour {
         EventTime(u64::from(self.0) * MS_PER_HOUR)
     }
 
+    /// Returns the first hour of its UTC day.
+    #[inline]
+    pub fn day(self) -> Hour {
+        Hour(self.0 - self.0 % 24)
+    }
+
     /// The first moment after the hour.
     pub fn end(self) -> EventTime {
         EventTime((u64::from(self.0) + 1) * MS_PER_HOUR)

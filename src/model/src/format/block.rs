@@ -21,7 +21,7 @@
 
 use super::codec::{self, Error, Reader, put_bytes, put_varint};
 use super::rollup::{self, StoredRollup};
-use crate::domain::{Hour, Values};
+use crate::domain::Hour;
 use std::cell::RefCell;
 use std::ops::Range;
 use zstd::bulk::{Compressor, Decompressor};
@@ -36,8 +36,6 @@ const FULL_BYTES: usize = 2560;
 const FULL_HOURS: usize = 64;
 /// A larger body is damage. Far above a block that ends with the largest sketch.
 const BODY_BYTES_MAX: usize = 1 << 20;
-/// Whole milliseconds.
-const SCALE_MAX: u8 = 6;
 
 thread_local! {
     // Making one takes longer than using it on a block. Higher levels find nothing more in so few bytes.
@@ -131,10 +129,7 @@ impl Encoded<'_> {
     /// Reads it.
     pub fn decode(self) -> Result<StoredRollup, Error> {
         let mut reader = Reader::new(LAYOUT, self.0);
-        let scale = reader.byte()?;
-        if scale > SCALE_MAX {
-            return Err(reader.invalid("scale"));
-        }
+        let scale = rollup::take_scale(&mut reader)?;
         let revision = reader.varint()?;
         let rollup = rollup::take_in(&mut reader, scale)?;
         reader.end()?;
@@ -151,7 +146,7 @@ impl Unpacked {
 
     /// Adds an hour after all others (asserted).
     pub fn push(&mut self, hour: Hour, stored: &StoredRollup) {
-        let (start, scale) = (self.bytes.len(), scale_of(stored.rollup.values()));
+        let (start, scale) = (self.bytes.len(), rollup::scale_of(stored.rollup.values()));
         self.bytes.push(scale);
         put_varint(&mut self.bytes, u128::from(stored.revision));
         rollup::put_in(&mut self.bytes, &stored.rollup, scale);
@@ -210,21 +205,6 @@ impl Unpacked {
         out.extend_from_slice(&compressed);
         Ok(codec::seal(out).into())
     }
-}
-
-/// The largest scale at which all exact values are whole numbers. Few clocks measure nanoseconds.
-fn scale_of(values: &Values) -> u8 {
-    let Values::Exact(values) = values else { return 0 };
-    let mut scale = SCALE_MAX;
-    for value in values {
-        // Dividing by a constant is a multiplication; by a variable it takes many times as long.
-        let (mut rest, mut zeros) = (*value, 0);
-        while zeros < scale && rest.is_multiple_of(10) {
-            (rest, zeros) = (rest / 10, zeros + 1);
-        }
-        scale = zeros;
-    }
-    scale
 }
 
 #[cfg(test)]

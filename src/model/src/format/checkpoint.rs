@@ -1,6 +1,6 @@
 //! A checkpoint: what a stretch of the log adds to the stored rollups.
 //!
-//! A sealed layout (version 1, CRC32C) of:
+//! A sealed layout (version 1 or 2, CRC32C) of:
 //!
 //! | field | size | meaning |
 //! |---|---|---|
@@ -8,14 +8,17 @@
 //! | through | varint | the offset it reaches |
 //! | watermark | varint | event time reached, ms since the epoch |
 //! | counted, duplicate, quarantined | varints | what became of the stretch's events |
+//! | limits of minutes | version 2 | 0 = none; 1 = the first hour and the bytes follow (varints) |
+//! | routes | version 2 | how many (varint), then length and bytes of each |
 //! | apps | varint | how many follow, ascending by app id |
-//! | app | each | app id (length, bytes), number of hours (varint), then per hour: hours since the epoch as difference to the hour before (first: to 0; varint), a [rollup](super::rollup) |
+//! | app | each | app id (length, bytes), number of hours (varint), then per hour: hours since the epoch as difference to the hour before (first: to 0; varint), a [rollup](super::rollup); in version 2 a scale precedes the rollup, and its [cells](super::cell) follow it |
 //! | quarantined entries | varint | how many follow |
 //! | quarantined entry | each | offset (varint), events (varint), reason and payload (length, bytes) |
 
+use super::cell::{self, Breakdowns, Cell, MinuteLimits};
 use super::codec::{self, Error, Reader, put_bytes, put_varint};
 use super::rollup;
-use crate::domain::{AppId, Hour, Rollup};
+use crate::domain::{AppId, Hour, Rollup, Route};
 use bytes::Bytes;
 use cluster_base::Offset;
 use serde::{Deserialize, Serialize};
@@ -26,8 +29,13 @@ use serde::{Deserialize, Serialize};
 /// take six bytes; the delta takes fourteen, because it names the hour and stores the value in nanoseconds.
 pub const DELTA_RATIO: usize = 3;
 
+/// The same for a batch with weights: an event can then take a whole sketch. With [cells](Cell), the deltas of any batch normally stay
+/// below this too.
+pub const DETAILED_DELTA_RATIO: usize = 8;
+
 const LAYOUT: &str = "checkpoint";
 const VERSION: u8 = 1;
+const VERSION_WITH_BREAKDOWNS: u8 = 2;
 
 /// What a stretch of the log adds to the stored rollups.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -111,13 +119,29 @@ impl Tally {
 impl Checkpoint {
     /// Writes it.
     pub fn encode(&self) -> Bytes {
-        let mut out = codec::begin(VERSION);
+        self.encode_with(None)
+    }
+
+    /// Writes it, with breakdowns if there are any. These need feature level 5.
+    pub fn encode_with(&self, breakdowns: Option<&Breakdowns>) -> Bytes {
+        let mut out = codec::begin(if breakdowns.is_some() { VERSION_WITH_BREAKDOWNS } else { VERSION });
         put_varint(&mut out, self.base.map_or(0, |base| u128::from(base) + 1));
         for number in
             [self.through, self.watermark_ms, self.tally.counted, self.tally.duplicate, self.tally.quarantined]
         {
             put_varint(&mut out, u128::from(number));
         }
+        let routes = breakdowns.map(Breakdowns::routes).unwrap_or_default();
+        if let Some(breakdowns) = breakdowns {
+            out.push(u8::from(breakdowns.limits.is_some()));
+            if let Some(MinuteLimits { first_hour, bytes_max }) = breakdowns.limits {
+                put_varint(&mut out, u128::from(first_hour.0));
+                put_varint(&mut out, u128::from(bytes_max));
+            }
+            put_varint(&mut out, routes.len() as u128);
+            routes.keys().for_each(|route| put_bytes(&mut out, route.as_str().as_bytes()));
+        }
+        let mut cells = breakdowns.map(|breakdowns| breakdowns.cells.iter());
         let apps = self.deltas.chunk_by(|one, other| one.0 == other.0);
         put_varint(&mut out, apps.clone().count() as u128);
         for hours in apps {
@@ -127,7 +151,13 @@ impl Checkpoint {
             for (_, hour, delta) in hours {
                 put_varint(&mut out, u128::from(hour.0 - before));
                 before = hour.0;
-                rollup::put(&mut out, delta);
+                match &mut cells {
+                    Some(cells) => {
+                        rollup::put_scaled(&mut out, delta);
+                        cell::put(&mut out, cells.next().map_or(&[], Vec::as_slice), delta, &routes);
+                    }
+                    None => rollup::put(&mut out, delta),
+                }
             }
         }
         put_varint(&mut out, self.quarantined.len() as u128);
@@ -140,25 +170,34 @@ impl Checkpoint {
         codec::seal(out)
     }
 
-    /// Reads it.
+    /// Reads it without its breakdowns.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, Error> {
-        let mut reader = CheckpointReader::new(bytes)?;
-        let mut deltas = Vec::new();
-        while let Some((app, hour, delta)) = reader.next_delta()? {
-            deltas.push((app.clone(), hour, delta));
-        }
-        Ok(Checkpoint { deltas, ..reader.finish()? })
+        Checkpoint::decode_with(bytes).map(|(checkpoint, _)| checkpoint)
     }
 
-    /// Reads what comes before the deltas. Returns it with a reader of the rest.
-    fn open(bytes: &[u8]) -> Result<(Checkpoint, Reader<'_>), Error> {
-        let mut reader = codec::open(LAYOUT, VERSION, bytes)?;
+    /// Reads what [`Checkpoint::encode_with`] wrote.
+    pub fn decode_with(bytes: &[u8]) -> Result<(Checkpoint, Option<Breakdowns>), Error> {
+        let mut reader = CheckpointReader::new(bytes)?;
+        let (mut deltas, mut cells) = (Vec::new(), Vec::new());
+        while let Some((app, hour, delta, own)) = reader.next_with_cells()? {
+            deltas.push((app.clone(), hour, delta));
+            cells.push(own);
+        }
+        let breakdowns = reader.has_breakdowns().then_some(Breakdowns { limits: reader.limits, cells });
+        Ok((Checkpoint { deltas, ..reader.finish()? }, breakdowns))
+    }
+
+    /// Reads what both versions begin with. Returns it with a reader of the rest.
+    fn open(bytes: &[u8], version: u8) -> Result<(Checkpoint, Reader<'_>), Error> {
+        let mut reader = codec::open(LAYOUT, version, bytes)?;
         let base = reader.varint()?.checked_sub(1);
         let (through, watermark_ms) = (reader.varint()?, reader.varint()?);
         let tally = Tally { counted: reader.varint()?, duplicate: reader.varint()?, quarantined: reader.varint()? };
         Ok((Checkpoint { base, through, watermark_ms, tally, ..Checkpoint::default() }, reader))
     }
 }
+
+type DeltaWithCells<'a> = (&'a AppId, Hour, Rollup, Vec<Cell>);
 
 /// Reads a checkpoint delta by delta, so that they need not all be in memory. The deltas may be used only once
 /// [`CheckpointReader::finish`] has returned, because the rest may turn out to be invalid.
@@ -167,6 +206,9 @@ pub struct CheckpointReader<B> {
     /// How many bytes, at the end, have not been read.
     unread: usize,
     head: Checkpoint,
+    limits: Option<MinuteLimits>,
+    /// `None` in version 1.
+    routes: Option<Vec<Route>>,
     apps_left: usize,
     /// The app whose hours are being read.
     app: Option<AppId>,
@@ -178,10 +220,14 @@ pub struct CheckpointReader<B> {
 impl<B: AsRef<[u8]>> CheckpointReader<B> {
     /// Checks the checksum, and reads what comes before the deltas.
     pub fn new(bytes: B) -> Result<CheckpointReader<B>, Error> {
-        let (head, mut reader) = Checkpoint::open(bytes.as_ref())?;
+        let has_breakdowns = bytes.as_ref().first() == Some(&VERSION_WITH_BREAKDOWNS);
+        let version = if has_breakdowns { VERSION_WITH_BREAKDOWNS } else { VERSION };
+        let (head, mut reader) = Checkpoint::open(bytes.as_ref(), version)?;
+        let limits = if has_breakdowns { take_limits(&mut reader)? } else { None };
+        let routes = has_breakdowns.then(|| take_routes(&mut reader)).transpose()?;
         let apps_left = reader.length()?;
         let unread = reader.remaining();
-        Ok(CheckpointReader { bytes, unread, head, apps_left, app: None, hours_left: 0, hour: None })
+        Ok(CheckpointReader { bytes, unread, head, limits, routes, apps_left, app: None, hours_left: 0, hour: None })
     }
 
     /// How many bytes have not been read.
@@ -189,8 +235,23 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
         self.unread
     }
 
+    /// Returns whether the checkpoint has the version with breakdowns.
+    pub fn has_breakdowns(&self) -> bool {
+        self.routes.is_some()
+    }
+
+    /// Returns which minutes are to be kept, if the checkpoint says so.
+    pub fn limits(&self) -> Option<MinuteLimits> {
+        self.limits
+    }
+
     /// The next delta, `None` after the last.
     pub fn next_delta(&mut self) -> Result<Option<(&AppId, Hour, Rollup)>, Error> {
+        Ok(self.next_with_cells()?.map(|(app, hour, delta, _)| (app, hour, delta)))
+    }
+
+    /// Returns the next delta with its cells, or `None` after the last. The cells have at most the events of the delta.
+    pub fn next_with_cells(&mut self) -> Result<Option<DeltaWithCells<'_>>, Error> {
         let mut reader = reader_at(&self.bytes, self.unread);
         if self.hours_left == 0 {
             let Some(apps_left) = self.apps_left.checked_sub(1) else { return Ok(None) };
@@ -206,9 +267,16 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
         let hour = hour.and_then(|hour| u32::try_from(hour).ok()).map(Hour);
         let hour = hour.filter(|hour| self.hour.is_none_or(|before| before < *hour)).ok_or(reader.invalid("hour"))?;
         self.hour = Some(hour);
-        let delta = rollup::take(&mut reader)?;
+        let (delta, cells) = match &self.routes {
+            Some(routes) => {
+                let delta = rollup::take_scaled(&mut reader)?;
+                let cells = cell::take(&mut reader, &delta, routes)?;
+                (delta, cells)
+            }
+            None => (rollup::take(&mut reader)?, Vec::new()),
+        };
         self.unread = reader.remaining();
-        Ok(self.app.as_ref().map(|app| (app, hour, delta)))
+        Ok(self.app.as_ref().map(|app| (app, hour, delta, cells)))
     }
 
     /// The checkpoint without its deltas and quarantined entries.
@@ -235,6 +303,21 @@ fn reader_at<B: AsRef<[u8]>>(bytes: &B, unread: usize) -> Reader<'_> {
     Reader::new(LAYOUT, &bytes[bytes.len() - unread..])
 }
 
+fn take_limits(reader: &mut Reader<'_>) -> Result<Option<MinuteLimits>, Error> {
+    match reader.byte()? {
+        0 => Ok(None),
+        1 => {
+            let first_hour = Hour(u32::try_from(reader.varint()?).map_err(|_| reader.invalid("hour"))?);
+            Ok(Some(MinuteLimits { first_hour, bytes_max: reader.varint()? }))
+        }
+        _ => Err(reader.invalid("flag")),
+    }
+}
+
+fn take_routes(reader: &mut Reader<'_>) -> Result<Vec<Route>, Error> {
+    (0..reader.length()?).map(|_| Route::new(reader.text()?).ok_or(reader.invalid("route"))).collect()
+}
+
 fn take_quarantined(reader: &mut Reader<'_>) -> Result<Quarantined, Error> {
     Ok(Quarantined {
         offset: reader.varint()?,
@@ -245,176 +328,4 @@ fn take_quarantined(reader: &mut Reader<'_>) -> Result<Quarantined, Error> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::domain::{EventTime, MS_PER_HOUR, ResponseTime, SketchConfig};
-    use crate::format::rollup::tests::rollup_of;
-    use crate::format::{BatchBuilder, golden};
-    use proptest::prelude::*;
-    use std::collections::BTreeMap;
-
-    fn checkpoint() -> Checkpoint {
-        let app = |name| AppId::new(name).unwrap();
-        Checkpoint {
-            base: Some(41),
-            through: 99,
-            watermark_ms: 1_795_464_903_123,
-            tally: Tally { counted: 4, duplicate: 2, quarantined: 1 },
-            deltas: vec![
-                (app("a"), Hour(498_739), rollup_of(&[5, 7])),
-                (app("a"), Hour(498_740), rollup_of(&[0])),
-                (app("b"), Hour(0), rollup_of(&[1_000_000])),
-            ],
-            quarantined: vec![Quarantined {
-                offset: 77,
-                events: 1,
-                reason: "batch: checksum".to_owned(),
-                payload: Bytes::from_static(b"\x01\x02"),
-            }],
-        }
-    }
-
-    #[test]
-    fn layout_never_changes() {
-        golden::check("checkpoint-v1", &checkpoint().encode());
-        assert_eq!(Checkpoint::decode(&golden::read("checkpoint-v1")), Ok(checkpoint()));
-    }
-
-    #[test]
-    fn any_flipped_bit_is_refused() {
-        let good = checkpoint().encode();
-        for place in 0..good.len() {
-            for bit in 0..8 {
-                let mut bytes = good.to_vec();
-                bytes[place] ^= 1 << bit;
-                assert!(Checkpoint::decode(&bytes).is_err(), "byte {place}, bit {bit}");
-            }
-        }
-    }
-
-    #[test]
-    fn unordered_deltas_are_refused() {
-        let mut unordered = checkpoint();
-        unordered.deltas.swap(1, 2);
-        assert!(Checkpoint::decode(&unordered.encode()).is_err());
-    }
-
-    fn deltas() -> impl Strategy<Value = Vec<(AppId, Hour, Rollup)>> {
-        let values = prop::collection::vec(0u64..1 << 56, 0..90);
-        prop::collection::btree_map(("[a-c]{1,3}", any::<u32>()), values, 0..12).prop_map(|deltas| {
-            let delta = |((app, hour), values): ((String, u32), Vec<u64>)| {
-                (AppId::new(&app).unwrap(), Hour(hour), rollup_of(&values))
-            };
-            deltas.into_iter().map(delta).collect()
-        })
-    }
-
-    /// The bytes that events take as a batch, and as a checkpoint.
-    fn sizes(events: &[(String, u64, u64)]) -> (usize, usize) {
-        let mut batch = BatchBuilder::default();
-        let mut values: BTreeMap<(AppId, Hour), Vec<u64>> = BTreeMap::new();
-        for (app, time, value) in events {
-            let time = EventTime(*time);
-            batch.add(app, time, ResponseTime(*value));
-            values.entry((AppId::new(app).unwrap(), time.hour())).or_default().push(*value);
-        }
-        let deltas = values.into_iter().map(|((app, hour), values)| (app, hour, rollup_of(&values))).collect();
-        (batch.finish().len(), Checkpoint { deltas, ..Checkpoint::default() }.encode().len())
-    }
-
-    #[test]
-    fn the_deltas_of_a_batch_stay_within_their_ratio_with_quarters() {
-        let (config, hour) = (SketchConfig::default(), Hour(498_716));
-        for (values, quarters) in
-            [1, 2, 4, 65, 66, 128, 256].into_iter().flat_map(|values| [1, 2, 3, 4].map(|quarters| (values, quarters)))
-        {
-            let (mut batch, mut deltas) = (BatchBuilder::default(), Vec::new());
-            for name in 0..100 {
-                let (app, mut delta) = (char::from_u32(0x100 + name).unwrap().to_string(), Rollup::default());
-                // Neighbouring times and small whole values are smallest in the batch, and values far apart largest in a delta.
-                for place in 0..quarters {
-                    for index in (place..values).step_by(quarters as usize) {
-                        let time =
-                            hour.start().0 + place * MS_PER_HOUR / 4 + if place == 0 { MS_PER_HOUR / 4 - 1 } else { 0 };
-                        let value = ResponseTime((1 + index * 126 / values) * 1_000_000);
-                        batch.add(&app, EventTime(time), value);
-                        delta.record_in(Some(place as u8), [value].into_iter(), 0, &config);
-                    }
-                }
-                deltas.push((AppId::new(&app).unwrap(), hour, delta));
-            }
-            let (batch, checkpoint) =
-                (batch.finish().len(), Checkpoint { deltas, ..Checkpoint::default() }.encode().len());
-            assert!(
-                checkpoint <= DELTA_RATIO * batch,
-                "{values} values in {quarters} quarters: {batch} bytes became {checkpoint}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_deltas_of_a_batch_stay_within_their_ratio() {
-        const MS: u64 = 1_000_000;
-        let now = 1_795_464_903_123;
-        // App ids of one byte: events are at their smallest in the batch.
-        let app = |index: usize| char::from(b'!' + u8::try_from(index).unwrap()).to_string();
-        let mut worst = 0;
-        for apps in [1, 20, 60] {
-            for hours in [1, 2, 9] {
-                for values in [1, 2, 65] {
-                    for unit in [1, MS] {
-                        let events: Vec<_> = (0..apps * hours * values)
-                            .map(|index| {
-                                let (hour, value) = (index % hours, index % values);
-                                (
-                                    app(index % apps),
-                                    now + hour as u64 * MS_PER_HOUR,
-                                    value as u64 * 127 / values as u64 * unit,
-                                )
-                            })
-                            .collect();
-                        let (batch, checkpoint) = sizes(&events);
-                        assert!(checkpoint <= DELTA_RATIO * batch, "{batch} bytes became {checkpoint}");
-                        worst = worst.max(checkpoint * 100 / batch);
-                    }
-                }
-            }
-        }
-        // Far below the ratio, it would be higher than needed.
-        assert!(worst > 150, "{worst} %");
-    }
-
-    proptest! {
-        #[test]
-        fn checkpoints_round_trip(
-            base: Option<u32>,
-            numbers: [u64; 5],
-            deltas in deltas(),
-            quarantined in prop::collection::vec((any::<u64>(), any::<u64>(), ".{0,20}", any::<Vec<u8>>()), 0..3),
-        ) {
-            let [through, watermark_ms, counted, duplicate, quarantined_events] = numbers;
-            let set_aside = |(offset, events, reason, payload): (u64, u64, String, Vec<u8>)| {
-                Quarantined { offset, events, reason, payload: payload.into() }
-            };
-            let checkpoint = Checkpoint {
-                base: base.map(u64::from),
-                through,
-                watermark_ms,
-                tally: Tally { counted, duplicate, quarantined: quarantined_events },
-                deltas,
-                quarantined: quarantined.into_iter().map(set_aside).collect(),
-            };
-            let bytes = checkpoint.encode();
-            let decoded = Checkpoint::decode(&bytes);
-            prop_assert_eq!(decoded.as_ref(), Ok(&checkpoint));
-            prop_assert_eq!(decoded.unwrap().encode(), bytes);
-        }
-
-        #[test]
-        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>) {
-            let mut sealed = codec::begin(VERSION);
-            sealed.extend_from_slice(&bytes);
-            let _ = Checkpoint::decode(&codec::seal(sealed));
-        }
-    }
-}
+mod tests;

@@ -19,8 +19,9 @@
 //! | – part | each | events (varint), bytes of its batch (varint), has an identity (0 or 1), and if so: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch) |
 //! | batches | | of the parts, one after the other; a part without events has none |
 
-use super::batch::BATCH_BYTES_MAX;
-use super::checkpoint::{Checkpoint, DELTA_RATIO};
+use super::batch::{BATCH_BYTES_MAX, WEIGHTED_BATCH_BYTES_MAX};
+use super::cell::Breakdowns;
+use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::{CommandEntry, Envelope};
 use crate::domain::{Identity, ProducerId, Sequence};
@@ -39,6 +40,7 @@ pub const ENTRY_BYTES_MAX: usize = 13 << 20;
 const EVENTS_BYTES_MAX: usize = ENTRY_BYTES_TARGET + BATCH_BYTES_MAX + 1024;
 
 const _: () = assert!(DELTA_RATIO * EVENTS_BYTES_MAX <= ENTRY_BYTES_MAX);
+const _: () = assert!(DETAILED_DELTA_RATIO * (ENTRY_BYTES_TARGET + WEIGHTED_BATCH_BYTES_MAX + 1024) <= ENTRY_BYTES_MAX);
 const _: () = assert!(ENTRY_BYTES_MAX <= cluster_base::PAYLOAD_BYTES_MAX, "the log takes any entry");
 
 /// An events entry is closed once its batches have this many bytes: enough to spread the cost of an entry over thousands of
@@ -134,11 +136,16 @@ impl Entry {
         bytes.strip_prefix(&[KIND_CHECKPOINT])
     }
 
+    /// Writes the entry of a checkpoint that may have breakdowns.
+    pub fn encode_checkpoint(checkpoint: &Checkpoint, breakdowns: Option<&Breakdowns>) -> Bytes {
+        [&[KIND_CHECKPOINT], &checkpoint.encode_with(breakdowns)[..]].concat().into()
+    }
+
     /// Writes an entry.
     pub fn encode(&self) -> Bytes {
         match self {
             Entry::Events(events) => events.encode(),
-            Entry::Checkpoint(checkpoint) => [&[KIND_CHECKPOINT], &checkpoint.encode()[..]].concat().into(),
+            Entry::Checkpoint(checkpoint) => Entry::encode_checkpoint(checkpoint, None),
             Entry::Command(command) => [&[KIND_COMMAND], &command.encode()[..]].concat().into(),
         }
     }

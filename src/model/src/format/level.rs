@@ -9,7 +9,11 @@ pub const LEVEL_SCANS: u16 = 3;
 /// Requests that are identified by their body, see [`ProducerId::of_bodies`](crate::domain::ProducerId::of_bodies).
 pub const LEVEL_BODY_IDENTITIES: u16 = 4;
 
+/// Events with routes, outcomes and weights, and rollups by route and minute: version 2 of batches and checkpoints, rollups with details,
+/// version 4 of a partition's state, scans of series, and the settings for minutes.
+pub const LEVEL_BREAKDOWNS: u16 = 5;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_BODY_IDENTITIES;
+pub const FEATURE_LEVEL: u16 = LEVEL_BREAKDOWNS;

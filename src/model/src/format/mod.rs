@@ -5,6 +5,7 @@
 
 mod batch;
 mod block;
+mod cell;
 mod checkpoint;
 pub mod codec;
 mod command;
@@ -15,21 +16,29 @@ mod level;
 mod reads;
 mod rollup;
 mod scan;
+mod series;
 mod stored_at;
 mod token;
 
-pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
+pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, WEIGHTED_BATCH_BYTES_MAX};
 pub use block::{Block, Encoded, Unpacked};
-pub use checkpoint::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, DELTA_RATIO, Quarantined, Tally};
+pub use cell::{Breakdowns, Cell, MinuteLimits};
+pub use checkpoint::{
+    Checkpoint, CheckpointReader, CheckpointResult, Consumed, DELTA_RATIO, DETAILED_DELTA_RATIO, Quarantined, Tally,
+};
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
-pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_COMMANDS, LEVEL_SCANS};
+pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
-pub use scan::{AppFilter, AppRollups, Periods, ScanSelection, Scanned, StoredScan, add_to};
+pub use scan::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
+pub use series::{
+    AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
+    StoredSeries, add_to,
+};
 pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

@@ -1,32 +1,32 @@
-//! The bytes of a rollup, in checkpoints, in stored rows and in answers between nodes.
+//! The bytes of a rollup, in checkpoints, in stored rows and in responses between nodes.
 //!
-//! | field | size | meaning |
-//! |---|---|---|
-//! | kind | 1 | 0 = exact values, 1 = sketch |
-//! | late | varint | how many of the events were late |
-//! | exact: values | varint, then varints | how many, then each as difference to the one before, ascending, ns; sum, min and max follow from them |
-//! | sketch: sum, min, max | varints | ns |
-//! | sketch: zeros, bins | varints | values that are zero, number of bins |
-//! | sketch: bin | varints each | key as zigzag difference to the key before (first: to 0), count |
+//! A rollup without quarters, outcomes, weights and minutes is [plain](plain). The first byte tells the other layouts from it:
 //!
-//! A rollup with quarters, written from feature level 3 on, has the kind 16 plus one bit (the lowest for the first) for each quarter that
-//! has events. Their rollups follow. The numbers of the hour follow from them, except a sketch that has exact values of a quarter in it:
-//! its zeros and bins come last.
-//!
-//! The bin with key `k` counts the values with `floor(ln(ms) / ln(gamma)) = k`, where `gamma = (1 + a) / (1 - a)`. The relative accuracy
-//! `a` is a setting of the cluster, and not in the bytes.
+//! - A rollup with quarters, written from feature level 3 on, begins with 16 plus one bit (the lowest for the first) for each quarter that
+//!   has events. Their plain rollups follow. The numbers of the hour follow from them, except a sketch that has exact values of a quarter
+//!   in it: its zeros and bins come last.
+//! - From feature level 5 on, either layout can be preceded by a byte of [flags](details). Each quarter, and then the whole rollup, is
+//!   followed by the details that the flags announce.
 //!
 //! A stored rollup is a sealed layout (version 1, CRC32C) of: revision (varint), the rollup.
 
-use super::codec::{self, Error, Reader, put_varint, unzigzag, zigzag};
-use crate::domain::{BINS_MAX, EXACT_VALUES_MAX, QUARTERS, ResponseTime, Rollup, Sketch, Values};
+mod details;
+mod plain;
+
+use super::codec::{self, Error, Reader, put_varint};
+use crate::domain::{EXACT_VALUES_MAX, QUARTERS, Rollup, Values};
 use bytes::Bytes;
+use details::Flags;
+use plain::{put_plain, put_sketch, take_plain, take_sketch};
 
 const LAYOUT: &str = "rollup";
 pub(super) const VERSION: u8 = 1;
 
 /// The bit of the kind that says that quarters follow.
 const HAS_QUARTERS: u8 = 1 << QUARTERS;
+
+/// The scale of whole milliseconds.
+const SCALE_MAX: u8 = 6;
 
 /// A rollup as it is stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -72,46 +72,49 @@ pub fn put(out: &mut Vec<u8>, rollup: &Rollup) {
 
 /// Like [`put`], with exact values in units of 10^`scale` ns, which must divide them.
 pub(super) fn put_in(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
-    let Some(quarters) = rollup.quarters() else { return put_whole(out, rollup, scale) };
+    let flags = Flags::of(rollup);
+    out.extend(flags.byte());
+    match rollup.quarters() {
+        Some(quarters) => put_quarters(out, rollup, quarters, flags, scale),
+        None => put_plain(out, rollup, scale),
+    }
+    details::put(out, rollup, flags, scale);
+}
+
+/// Appends the largest scale at which all exact values are whole numbers, and then the rollup at that scale. Few clocks measure
+/// nanoseconds.
+pub(super) fn put_scaled(out: &mut Vec<u8>, rollup: &Rollup) {
+    let scale = scale_of(rollup.values());
+    out.push(scale);
+    put_in(out, rollup, scale);
+}
+
+/// Returns the largest scale at which all exact values are whole numbers; 0 for a sketch, whose parts may have any exact values.
+pub(super) fn scale_of(values: &Values) -> u8 {
+    let Values::Exact(values) = values else { return 0 };
+    let mut scale = SCALE_MAX;
+    for value in values {
+        // Dividing by a constant is a multiplication; by a variable it takes many times as long.
+        let (mut rest, mut zeros) = (*value, 0);
+        while zeros < scale && rest.is_multiple_of(10) {
+            (rest, zeros) = (rest / 10, zeros + 1);
+        }
+        scale = zeros;
+    }
+    scale
+}
+
+fn put_quarters(out: &mut Vec<u8>, rollup: &Rollup, quarters: &[Rollup; QUARTERS], flags: Flags, scale: u8) {
     let filled = || quarters.iter().enumerate().filter(|(_, quarter)| quarter.count() > 0);
     out.push(filled().fold(HAS_QUARTERS, |kind, (place, _)| kind | 1 << place));
-    filled().for_each(|(_, quarter)| put_whole(out, quarter, scale));
+    for (_, quarter) in filled() {
+        put_plain(out, quarter, scale);
+        details::put(out, quarter, flags, scale);
+    }
     if let Values::Sketch(sketch) = rollup.values()
         && rollup.has_own_sketch()
     {
         put_sketch(out, sketch);
-    }
-}
-
-fn put_whole(out: &mut Vec<u8>, rollup: &Rollup, scale: u8) {
-    out.push(u8::from(matches!(rollup.values(), Values::Sketch(_))));
-    put_varint(out, u128::from(rollup.late()));
-    match rollup.values() {
-        Values::Exact(values) => {
-            put_varint(out, values.len() as u128);
-            let mut before = 0;
-            for value in values {
-                put_varint(out, u128::from((0..scale).fold(value - before, |rest, _| rest / 10)));
-                before = *value;
-            }
-        }
-        Values::Sketch(sketch) => {
-            put_varint(out, rollup.sum_ns());
-            put_varint(out, u128::from(rollup.min().0));
-            put_varint(out, u128::from(rollup.max().0));
-            put_sketch(out, sketch);
-        }
-    }
-}
-
-fn put_sketch(out: &mut Vec<u8>, sketch: &Sketch) {
-    put_varint(out, u128::from(sketch.zeros()));
-    put_varint(out, sketch.bins().count() as u128);
-    let mut before = 0;
-    for (key, count) in sketch.bins() {
-        put_varint(out, u128::from(zigzag(i64::from(key) - before)));
-        put_varint(out, u128::from(count));
-        before = i64::from(key);
     }
 }
 
@@ -120,17 +123,40 @@ pub fn take(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
     take_in(reader, 0)
 }
 
+/// Reads what [`put_scaled`] wrote.
+pub(super) fn take_scaled(reader: &mut Reader<'_>) -> Result<Rollup, Error> {
+    let scale = take_scale(reader)?;
+    take_in(reader, scale)
+}
+
+/// Reads a scale.
+pub(super) fn take_scale(reader: &mut Reader<'_>) -> Result<u8, Error> {
+    Some(reader.byte()?).filter(|scale| *scale <= SCALE_MAX).ok_or(reader.invalid("scale"))
+}
+
 /// Reads what [`put_in`] wrote.
 pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Error> {
-    let kind = reader.byte()?;
-    if kind >> QUARTERS != 1 {
-        return take_whole(reader, kind, scale);
-    }
+    let first = reader.byte()?;
+    let (flags, kind) = match Flags::from_byte(first) {
+        Some(flags) => (flags, reader.byte()?),
+        None => (Flags::default(), first),
+    };
+    let rollup = match kind >> QUARTERS {
+        1 => take_quarters(reader, kind, flags, scale)?,
+        _ => take_plain(reader, kind, scale)?,
+    };
+    let mut rollup = details::take(reader, rollup, flags, scale)?;
+    rollup.set_has_minutes(flags.has_minutes);
+    Ok(rollup)
+}
+
+fn take_quarters(reader: &mut Reader<'_>, kind: u8, flags: Flags, scale: u8) -> Result<Rollup, Error> {
     let mut quarters: [Rollup; QUARTERS] = Default::default();
     let (mut count, mut has_exact) = (0, false);
     for (_, quarter) in quarters.iter_mut().enumerate().filter(|(place, _)| kind & 1 << place != 0) {
         let kind = reader.byte()?;
-        *quarter = take_whole(reader, kind, scale)?;
+        let plain = take_plain(reader, kind, scale)?;
+        *quarter = details::take(reader, plain, flags, scale)?;
         if quarter.count() == 0 {
             return Err(reader.invalid("quarter"));
         }
@@ -140,64 +166,11 @@ pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Erro
     Rollup::of_quarters(quarters, sketch).ok_or(reader.invalid("combination of 15-minute windows"))
 }
 
-fn take_whole(reader: &mut Reader<'_>, kind: u8, scale: u8) -> Result<Rollup, Error> {
-    let late = reader.varint()?;
-    let rollup = match kind {
-        0 => Rollup::of_exact(late, take_exact(reader, 10u64.pow(scale.into()))?),
-        1 => {
-            let sum_ns = reader.varint_128()?;
-            let (min, max) = (ResponseTime(reader.varint()?), ResponseTime(reader.varint()?));
-            Rollup::of_sketch(late, sum_ns, min, max, take_sketch(reader)?)
-        }
-        _ => return Err(reader.invalid("kind")),
-    };
-    rollup.ok_or(reader.invalid("combination of numbers"))
-}
-
-fn take_exact(reader: &mut Reader<'_>, unit_ns: u64) -> Result<Vec<u64>, Error> {
-    let count = reader.length()?;
-    if count > EXACT_VALUES_MAX {
-        return Err(reader.invalid("number of values"));
-    }
-    let mut before = 0u64;
-    let mut values = Vec::with_capacity(count);
-    for _ in 0..count {
-        before = before.checked_add(reader.varint()?).ok_or_else(|| reader.invalid("value"))?;
-        // What overflows is above the largest response time, and refused as such.
-        values.push(before.saturating_mul(unit_ns));
-    }
-    Ok(values)
-}
-
-fn take_sketch(reader: &mut Reader<'_>) -> Result<Sketch, Error> {
-    let (zeros, count) = (reader.varint()?, reader.length()?);
-    if count > reader.remaining() / 2 || count > BINS_MAX as usize {
-        return Err(reader.invalid("number of bins"));
-    }
-    if count == 0 {
-        return Ok(Sketch::of_zeros(zeros));
-    }
-    let first = i32::try_from(unzigzag(reader.varint()?)).map_err(|_| reader.invalid("key"))?;
-    let first = (first, reader.varint()?);
-    // A negative distance becomes a huge one, which `of_bins` refuses.
-    let distance = |step| unzigzag(step).cast_unsigned();
-    let sketch = if let Some(short) = reader.short_pairs(count - 1) {
-        let others = short.iter().map(|[step, count]| (distance(u64::from(*step)), u64::from(*count)));
-        Sketch::of_bins(zeros, first, others)
-    } else {
-        let mut others = Vec::with_capacity(count - 1);
-        for _ in 1..count {
-            others.push((distance(reader.varint()?), reader.varint()?));
-        }
-        Sketch::of_bins(zeros, first, others.iter().copied())
-    };
-    sketch.ok_or_else(|| reader.invalid("bins"))
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::domain::SketchConfig;
+    use crate::domain::{BINS_MAX, Outcome, ResponseTime, SketchConfig, Weight};
+    use crate::format::codec::zigzag;
     use crate::format::golden;
     use proptest::prelude::*;
 
@@ -223,6 +196,28 @@ pub(super) mod tests {
         for number in 1..256 {
             let stored = in_quarters([0, 2, 4, 6].map(|shift| counts[number >> shift & 3]));
             assert_eq!(StoredRollup::decode(&stored.encode()), Ok(stored));
+        }
+    }
+
+    /// Successes, failures and unknown outcomes, and one sampled event.
+    pub fn with_outcomes(count: u64) -> Rollup {
+        let config = SketchConfig::default();
+        let weight = Weight(3.try_into().unwrap());
+        let mut rollup = Rollup::weighted(ResponseTime(5_000_000), weight, Outcome::UNKNOWN, false, &config);
+        for value in 0..count {
+            let outcome = Outcome::new(Some(if value % 9 == 0 { 503 } else { 200 }), None);
+            rollup.record_with(outcome, [ResponseTime(value * value * 1000)].into_iter(), 0, &config);
+        }
+        rollup
+    }
+
+    #[test]
+    fn layouts_with_details_never_change() {
+        for (name, count) in [("rollup-outcomes-exact-v1", 10), ("rollup-outcomes-sketch-v1", 100)] {
+            let mut stored = StoredRollup { revision: 3, rollup: with_outcomes(count) };
+            stored.rollup.set_has_minutes(true);
+            golden::check(name, &stored.encode());
+            assert_eq!(StoredRollup::decode(&golden::read(name)), Ok(stored));
         }
     }
 

@@ -39,6 +39,10 @@ impl Append for AckBeforeCommit {
         self.append.slots()
     }
 
+    fn stores_details(&self) -> bool {
+        self.append.stores_details()
+    }
+
     async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
         let answer = accepted(&entry);
         let append = self.append.clone();
@@ -68,6 +72,10 @@ impl Append for AppendTwice {
         self.0.slots()
     }
 
+    fn stores_details(&self) -> bool {
+        self.0.stores_details()
+    }
+
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
         let first = self.0.append(partition, entry.clone(), Instant::now() + Duration::from_millis(30)).await;
         if first.is_ok() {
@@ -91,6 +99,10 @@ impl Append for LostAcks {
         self.append.slots()
     }
 
+    fn stores_details(&self) -> bool {
+        self.append.stores_details()
+    }
+
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
         if self.entries.fetch_add(1, Ordering::Relaxed) % 301 == 300 {
             return Ok(accepted(&entry));
@@ -106,6 +118,10 @@ struct ForgetfulReceipt(Arc<ClusterAppend>);
 impl Append for ForgetfulReceipt {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.0.slots()
+    }
+
+    fn stores_details(&self) -> bool {
+        self.0.stores_details()
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
@@ -131,6 +147,10 @@ struct TakesExpired(Arc<ClusterAppend>);
 impl Append for TakesExpired {
     fn slots(&self) -> Arc<[PartitionId]> {
         self.0.slots()
+    }
+
+    fn stores_details(&self) -> bool {
+        self.0.stores_details()
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {

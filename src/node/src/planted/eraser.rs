@@ -2,9 +2,9 @@
 
 use async_trait::async_trait;
 use cluster::planted::has;
-use hourmark_model::domain::{Expiry, ProducerId, Retention, Selection, Window};
+use hourmark_model::domain::{Expiry, MinuteRetention, ProducerId, Retention, Selection, Window};
 use hourmark_model::format::Command;
-use hourmark_server::admin::{CommandError, Eraser, Outcome};
+use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
 use std::sync::Arc;
 
 /// Adds the planted bug, if there is one here.
@@ -45,5 +45,19 @@ impl Eraser for Forgetful {
         base: Option<u64>,
     ) -> Result<(u64, Window), CommandError> {
         self.0.set(retention, window, base).await
+    }
+
+    fn minutes(&self) -> Option<MinuteRetention> {
+        self.0.minutes()
+    }
+
+    async fn set_with_minutes(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        minutes: MinuteChange,
+        base: Option<u64>,
+    ) -> Result<(u64, Window, MinuteRetention), CommandError> {
+        self.0.set_with_minutes(retention, window, minutes, base).await
     }
 }

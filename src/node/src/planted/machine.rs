@@ -6,7 +6,7 @@ use cluster::environment::lock;
 use cluster::planted::has;
 use cluster::{Committed, Durable, LogPosition, Payload, Snapshot, SnapshotChunks, StateMachine};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Command, CommandEntry, Entry};
+use hourmark_model::format::{Checkpoint, Command, CommandEntry, Entry, EntryBody};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -107,9 +107,9 @@ impl StateMachine for Changed {
     fn apply(&self, mut entry: Committed) -> io::Result<Bytes> {
         if let Payload::Data(payload) = &entry.payload
             && self.is_hit
-            && let Ok(decoded) = Entry::decode(payload)
+            && let Some(changed) = changed(payload, self.change)
         {
-            entry.payload = Payload::Data((self.change)(decoded).encode());
+            entry.payload = Payload::Data(changed);
         }
         self.machine.apply(entry)
     }
@@ -127,22 +127,29 @@ impl StateMachine for Changed {
     }
 }
 
+/// Returns the changed entry. A checkpoint keeps its breakdowns, so `change` must keep the order of its deltas.
+fn changed(payload: &Bytes, change: fn(Entry) -> Entry) -> Option<Bytes> {
+    let EntryBody::Checkpoint(bytes) = EntryBody::decode(payload).ok()? else {
+        return Some(change(Entry::decode(payload).ok()?).encode());
+    };
+    let (checkpoint, breakdowns) = Checkpoint::decode_with(&bytes).ok()?;
+    let Entry::Checkpoint(checkpoint) = change(Entry::Checkpoint(checkpoint)) else { return None };
+    Some(Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref()))
+}
+
 /// The event time that checkpoints carry is a millisecond later than on other nodes.
 fn diverge(entry: Entry) -> Entry {
     match entry {
-        Entry::Checkpoint(checkpoint) => Entry::Checkpoint(hourmark_model::format::Checkpoint {
-            watermark_ms: checkpoint.watermark_ms + 1,
-            ..checkpoint
-        }),
+        Entry::Checkpoint(checkpoint) => {
+            Entry::Checkpoint(Checkpoint { watermark_ms: checkpoint.watermark_ms + 1, ..checkpoint })
+        }
         other => other,
     }
 }
 
 fn lose_quarantine(entry: Entry) -> Entry {
     match entry {
-        Entry::Checkpoint(checkpoint) => {
-            Entry::Checkpoint(hourmark_model::format::Checkpoint { quarantined: Vec::new(), ..checkpoint })
-        }
+        Entry::Checkpoint(checkpoint) => Entry::Checkpoint(Checkpoint { quarantined: Vec::new(), ..checkpoint }),
         other => other,
     }
 }

@@ -1,12 +1,12 @@
-//! Planted bugs in what the aggregator reads of its partition.
+//! Planted bugs in what the aggregator reads of its partition, and in what it proposes.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
-use hourmark_model::domain::{Acceptance, AppId, Hour};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, EntryBody, FilledHours};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// Adds the planted bug, if there is one here.
 pub fn partition(partition: Arc<dyn Partition>) -> Arc<dyn Partition> {
-    let bugs = ["counts-duplicates", "drops-events", "stuck-after-takeover"];
+    let bugs = ["counts-duplicates", "drops-events", "stuck-after-takeover", "loses-routes"];
     if bugs.into_iter().any(has) { Arc::new(Wrong(partition)) } else { partition }
 }
 
@@ -34,6 +34,8 @@ impl Partition for Wrong {
     }
 
     async fn propose(&self, term: Term, entry: Bytes, deadline: Instant) -> Result<CheckpointResult, ProposeError> {
+        let changed = if has("loses-routes") { lose_routes(&entry) } else { None };
+        let entry = changed.unwrap_or(entry);
         self.0.propose(term, entry, deadline).await
     }
 
@@ -53,6 +55,30 @@ impl Partition for Wrong {
         self.0.consumed()
     }
 
+    fn expiry(&self) -> Expiry {
+        self.0.expiry()
+    }
+
+    fn window(&self) -> Window {
+        self.0.window()
+    }
+
+    fn minute_retention(&self) -> Option<MinuteRetention> {
+        self.0.minute_retention()
+    }
+
+    fn minutes_from(&self) -> Hour {
+        self.0.minutes_from()
+    }
+
+    fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
+        self.0.stored_routes(app, day)
+    }
+
+    fn store_may_wait(&self) -> bool {
+        self.0.store_may_wait()
+    }
+
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {
         self.0.stored_hours_near(app, hour)
     }
@@ -65,4 +91,19 @@ impl Partition for Wrong {
             () => Some(accepted),
         }
     }
+}
+
+/// Leaves out the route of a cell that is the only one of its delta.
+fn lose_routes(entry: &Bytes) -> Option<Bytes> {
+    let EntryBody::Checkpoint(bytes) = EntryBody::decode(entry).ok()? else { return None };
+    let (checkpoint, mut breakdowns) = Checkpoint::decode_with(&bytes).ok()?;
+    for cells in &mut breakdowns.as_mut()?.cells {
+        // A cell with neither a route nor a minute would be invalid.
+        if let [cell] = cells.as_mut_slice()
+            && cell.minute.is_some()
+        {
+            cell.route = None;
+        }
+    }
+    Some(Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref()))
 }

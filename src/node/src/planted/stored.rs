@@ -4,18 +4,20 @@ use async_trait::async_trait;
 use cluster::environment::lock;
 use cluster::planted::has;
 use cluster::{Offset, PartitionId};
-use hourmark_model::domain::{AppId, Hour, Rollup, Values};
+use hourmark_model::domain::{AppId, Hour, MINUTES, Minute, OutcomeKind, Rollup, Values};
 use hourmark_model::format::{
-    AppSelection, HourSelection, ScanSelection, StoredApps, StoredHours, StoredScan, StoredSummary,
+    AppSelection, HourSelection, SeriesSelection, StoredApps, StoredHours, StoredSeries, StoredSummary,
 };
 use hourmark_query::{Progress, ReadError, StoredReads};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
 /// Adds the planted bug, if there is one here.
 pub fn stored(stored: Arc<dyn StoredReads>) -> Arc<dyn StoredReads> {
-    let bugs = ["rounded-ranges", "young-revisions", "ignores-after", "caches-erased"];
+    let bugs =
+        ["rounded-ranges", "young-revisions", "ignores-after", "caches-erased", "skips-last-minute", "all-succeed"];
     if bugs.into_iter().any(has) { Arc::new(Misread { stored, first: Mutex::default() }) } else { stored }
 }
 
@@ -57,8 +59,19 @@ impl StoredReads for Misread {
         self.stored.apps(partition, selection).await
     }
 
-    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError> {
-        self.stored.scan(partition, selection).await
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
+        let mut selection = selection.clone();
+        if has("all-succeed") && selection.outcome == Some(OutcomeKind::Ok) {
+            selection.outcome = None;
+        }
+        let mut found = self.stored.scan(partition, &selection).await?;
+        if has("skips-last-minute") {
+            for series in &mut found.page.series {
+                series.rollups.retain(|(place, _)| !is_last_minute(&selection.periods.0[*place]));
+            }
+            found.page.series.retain(|series| !series.rollups.is_empty());
+        }
+        Ok(found)
     }
 
     async fn wait_consumed(
@@ -90,12 +103,21 @@ fn is_range(selection: &HourSelection) -> bool {
     selection.hours.end.0 - selection.hours.start.0 > 1
 }
 
-/// Rounds the sum of a large rollup to whole microseconds.
+fn is_last_minute(period: &Range<Minute>) -> bool {
+    u32::from(period.start.place()) == MINUTES - 1 && period.end.0 == period.start.0 + 1
+}
+
+/// Rounds the sum of a large rollup to whole microseconds. A rollup with outcomes stays as it is, because the copy would lose them.
 fn rounded(rollup: &Rollup) -> Rollup {
+    if rollup.outcome_count() > 0 {
+        return rollup.clone();
+    }
     let sum_ns = rollup.sum_ns() / 1000 * 1000;
     let rounded = match rollup.values() {
         Values::Sketch(sketch) => Rollup::of_sketch(rollup.late(), sum_ns, rollup.min(), rollup.max(), sketch.clone()),
         Values::Exact(_) => None,
     };
-    rounded.unwrap_or_else(|| rollup.clone())
+    let mut rounded = rounded.unwrap_or_else(|| rollup.clone());
+    rounded.set_has_minutes(rollup.has_minutes());
+    rounded
 }

@@ -7,7 +7,7 @@
 use crate::state::Version;
 use bytes::Bytes;
 use cluster_base::environment::lock;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, Hour, OutcomeKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -87,6 +87,8 @@ pub struct HourKey {
     pub hour: Hour,
     /// The parameter `q` as the client wrote it.
     pub quantiles: Option<String>,
+    /// The parameter `outcome`.
+    pub outcome: Option<OutcomeKind>,
 }
 
 /// A cache of bounded size in two halves. New answers go to the newer half. When that is full, the older half is dropped and the
@@ -148,7 +150,7 @@ mod tests {
     use serde_json::json;
 
     fn key(hour: u32) -> HourKey {
-        HourKey { app: AppId::new("a").unwrap(), hour: Hour(hour), quantiles: None }
+        HourKey { app: AppId::new("a").unwrap(), hour: Hour(hour), quantiles: None, outcome: None }
     }
 
     fn version(revision: u64) -> Version {

@@ -1,10 +1,11 @@
 //! Which windows a query reads at which of its steps.
 
-use super::limits::{PromqlError, STEPS_MAX, bad};
+use super::limits::{MINUTE_HOURS_MAX, PromqlError, STEPS_MAX, bad};
+use super::minutes::{self, MINUTE_MS, Minutes};
 use super::plan::{Moment, Plan, Read, ResultType};
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, QuarterHour, Window};
-use hourmark_model::format::Periods;
+use hourmark_model::domain::{EventTime, Minute, Resolution};
+use hourmark_model::format::Spans;
 use promql_parser::util::display_duration;
 use std::ops::Range;
 use std::time::Duration;
@@ -21,7 +22,8 @@ pub struct Steps {
 #[derive(Debug)]
 pub struct Columns {
     asked: Steps,
-    window: Window,
+    window: Resolution,
+    minutes: Minutes,
     /// The first moment of each column.
     pub(super) times: Vec<i64>,
     /// The moments of the answer, each with its column.
@@ -48,9 +50,20 @@ impl Steps {
 }
 
 impl Columns {
-    /// Those of a plan.
-    pub fn new(plan: &Plan, asked: Steps, window: Window) -> Result<Columns, PromqlError> {
-        let mut columns = Columns { asked, window, times: Vec::new(), steps: Vec::new() };
+    /// Returns the columns of a plan. Request metrics use `minutes`, or hours if the minutes would be too many. The other metrics use
+    /// `window`.
+    pub fn new(plan: &Plan, asked: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
+        let columns = Columns::with(plan, asked, window, minutes)?;
+        let mut requests = plan.reads.iter().filter(|read| read.requests.is_some());
+        if requests.all(|read| columns.periods(read).is_ok_and(|(periods, _)| cut_hours(&periods) <= MINUTE_HOURS_MAX))
+        {
+            return Ok(columns);
+        }
+        Columns::with(plan, asked, window, minutes.of_current_hour())
+    }
+
+    fn with(plan: &Plan, asked: Steps, window: Resolution, minutes: Minutes) -> Result<Columns, PromqlError> {
+        let mut columns = Columns { asked, window, minutes, times: Vec::new(), steps: Vec::new() };
         if let ResultType::Windows(range_ms) = plan.yields {
             return columns.of_windows(&plan.reads[0], range_ms);
         }
@@ -85,15 +98,23 @@ impl Columns {
         self.window.ms() as i64
     }
 
-    /// The numbers of the windows that a read covers at a step.
-    fn windows(&self, read: &Read, step: i64) -> Range<i64> {
+    /// Returns the time at which a read is evaluated at a step.
+    fn time(&self, read: &Read, step: i64) -> i64 {
         let time = match read.moment {
             Moment::Step => step,
             Moment::Start => self.asked.start,
             Moment::End => self.asked.end,
             Moment::At(time) => time,
         };
-        let time = time - read.offset_ms;
+        time - read.offset_ms
+    }
+
+    /// The numbers of the windows that a read covers at a step. For a request metric, they are those of minutes.
+    fn windows(&self, read: &Read, step: i64) -> Range<i64> {
+        let time = self.time(read, step);
+        if read.requests.is_some() {
+            return self.minutes.covered(time, read.range_ms);
+        }
         if read.range_ms > 0 {
             return self.windows_before(time, read.range_ms);
         }
@@ -123,27 +144,56 @@ impl Columns {
 
     /// What to say if ranges are read longer than they are written.
     pub(super) fn warnings(&self, plan: &Plan) -> impl Iterator<Item = String> {
+        let requests = plan.reads.iter().filter(|read| read.requests.is_some());
+        self.window_warnings(plan).chain(requests.filter_map(move |read| self.minute_warning(read)))
+    }
+
+    fn minute_warning(&self, read: &Read) -> Option<String> {
+        let is_rounded = |(step, _): &(i64, usize)| {
+            let exact = self.minutes.exact(self.time(read, *step), read.range_ms);
+            !exact.is_empty() && exact != self.windows(read, *step)
+        };
+        if self.steps.iter().any(is_rounded) {
+            return Some(format!(
+                "some ranges were rounded to whole hours, because their minutes are not stored or a selector would \
+                 read the minutes of more than about {MINUTE_HOURS_MAX} hours"
+            ));
+        }
+        // A rate hardly depends on its range, and Grafana's `$__rate_interval` is rarely whole minutes.
+        (!read.is_rate && read.range_ms % MINUTE_MS != 0).then(|| {
+            let (written, read) = (text(read.range_ms), text(minutes::length(read.range_ms) * MINUTE_MS));
+            format!("[{written}] was rounded to [{read}], because the resolution is 1m")
+        })
+    }
+
+    fn window_warnings(&self, plan: &Plan) -> impl Iterator<Item = String> {
         let alone = if let ResultType::Windows(range_ms) = plan.yields { Some(range_ms) } else { None };
-        let ranges = plan.reads.iter().map(|read| read.range_ms).chain(alone);
-        let text = |ms: i64| display_duration(&Duration::from_millis(ms.unsigned_abs()));
+        let ranges = plan.reads.iter().filter(|read| read.requests.is_none()).map(|read| read.range_ms).chain(alone);
         ranges.filter(|range_ms| range_ms % self.window_ms() != 0).map(move |range_ms| {
             let (written, read) = (text(range_ms), text(self.count(range_ms) * self.window_ms()));
+            let window = text(self.window_ms());
             match self.is_tiled(range_ms) {
                 true => format!(
                     "the points cover different numbers of windows, because [{written}] is not a multiple of the \
-                     resolution, {}",
-                    self.window
+                     resolution, {window}"
                 ),
-                false => format!("[{written}] was rounded to [{read}], because the resolution is {}", self.window),
+                false => format!("[{written}] was rounded to [{read}], because the resolution is {window}"),
             }
         })
+    }
+
+    /// Returns the seconds that a request metric's range covers in each column.
+    pub(super) fn seconds(&self, read: &Read) -> Vec<f64> {
+        let ranges = self.times.iter().map(|time| self.windows(read, *time));
+        ranges.map(|minutes| (minutes.end - minutes.start) as f64 * 60.0).collect()
     }
 
     /// The periods to scan for a read, and the places of those that each column is made of.
     ///
     /// They do not overlap, even where the ranges of columns do: a page of a scan would grow by the number of overlaps.
-    pub(super) fn periods(&self, read: &Read) -> Result<(Periods, Vec<Range<usize>>), PromqlError> {
-        let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / self.window_ms());
+    pub(super) fn periods(&self, read: &Read) -> Result<(Spans, Vec<Range<usize>>), PromqlError> {
+        let window_ms = if read.requests.is_some() { MINUTE_MS } else { self.window_ms() };
+        let possible = |window: i64| window.clamp(0, EventTime::end().0 as i64 / window_ms);
         let windows = self.times.iter().map(|time| self.windows(read, *time));
         let ranges: Vec<_> = windows.map(|windows| possible(windows.start)..possible(windows.end)).collect();
         let mut borders: Vec<_> = ranges.iter().flat_map(|range| [range.start, range.end]).collect();
@@ -161,10 +211,22 @@ impl Columns {
             return Err(too_many_windows());
         }
         let place = |window: i64| pieces.partition_point(|piece| piece.start < window);
-        let quarter = |window: i64| QuarterHour::at(EventTime(window.unsigned_abs() * self.window.ms()));
-        let periods = pieces.iter().map(|piece| quarter(piece.start)..quarter(piece.end)).collect();
-        Ok((Periods(periods), ranges.iter().map(|range| place(range.start)..place(range.end)).collect()))
+        let minute = |window: i64| Minute::at(EventTime((window * window_ms).unsigned_abs()));
+        let periods = pieces.iter().map(|piece| minute(piece.start)..minute(piece.end)).collect();
+        Ok((Spans(periods), ranges.iter().map(|range| place(range.start)..place(range.end)).collect()))
     }
+}
+
+/// Returns the number of hours within which a period begins or ends. The periods must not overlap.
+fn cut_hours(periods: &Spans) -> usize {
+    let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
+    let mut hours: Vec<_> = borders.filter(|border| border.place() != 0).map(Minute::hour).collect();
+    hours.dedup();
+    hours.len()
+}
+
+fn text(ms: i64) -> String {
+    display_duration(&Duration::from_millis(ms.unsigned_abs()))
 }
 
 fn too_many_windows() -> PromqlError {

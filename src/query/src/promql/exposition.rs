@@ -2,10 +2,10 @@
 
 use super::catalog::METRICS;
 use hourmark_model::domain::SketchConfig;
-use hourmark_model::format::AppRollups;
+use hourmark_model::format::SeriesRollups;
 
 /// The usual series of these apps in their first period.
-pub fn exposition(apps: &[AppRollups], sketch: &SketchConfig) -> String {
+pub fn exposition(apps: &[SeriesRollups], sketch: &SketchConfig) -> String {
     let mut text = String::new();
     for metric in &METRICS {
         let (name, help, kind) = (metric.name, metric.help, metric.type_name());

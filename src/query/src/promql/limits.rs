@@ -16,10 +16,13 @@ pub const REGEX_COST_MAX: u64 = 300_000;
 /// Steps of a range, as in Prometheus.
 pub const STEPS_MAX: i64 = 11_000;
 
+/// The hours in which one selector reads minutes: a chart of two days. Such an hour costs up to 60 times as much as a whole one.
+pub const MINUTE_HOURS_MAX: usize = 50;
+
 /// Times and durations stay below this, so that their sums cannot overflow: some 30,000 years.
 pub const TIME_MS_MAX: i64 = 1_000_000_000_000_000;
 
-/// Series that the selectors of a query hold: two figures of 100,000 apps, some 35 MB.
+/// Series that the selectors of a query hold: two figures of 100,000 apps, some 50 MB.
 const SERIES_MAX: usize = 250_000;
 
 /// Series times columns that they hold, with 16 bytes each.
@@ -32,7 +35,7 @@ const WORK_MAX: usize = 100_000_000;
 pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// Memory of a series besides its samples, and of a sample.
-const SERIES_BYTES: usize = 140;
+const SERIES_BYTES: usize = 190;
 const SAMPLE_BYTES: usize = size_of::<Option<f64>>();
 
 /// Bytes of a series' labels and of a sample in a response, for usual names and numbers.

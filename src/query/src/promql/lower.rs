@@ -1,12 +1,14 @@
 //! Turns the parser's tree into a plan, and refuses what is not supported with what to write instead.
 
 mod functions;
+mod requests;
 
 use super::aggregation::{Aggregation, Order, Outcome, Reduce};
 use super::catalog::{DISTRIBUTION, Kind, METRICS};
 use super::limits::{PromqlError, SELECTORS_MAX, TIME_MS_MAX, bad};
 use super::operator::{Operator, Pairing, SetOperator};
 use super::plan::{Moment, Node, Plan, Read, ResultType};
+use super::requests::{DURATION, REQUEST_METRICS, RequestMetric};
 use super::selector::Selector;
 use super::series::{APP, Labels, Names};
 use super::syntax;
@@ -80,8 +82,10 @@ impl Lowering {
                      hourmark_response_time_quantile_seconds"
                 ));
             }
+            Some(name) if let Some(metric) = RequestMetric::named(name) => return requests::misused(metric),
             Some(name) if METRICS.iter().all(|metric| metric.name != name) => {
-                let all = METRICS.each_ref().map(|metric| metric.name).join(", ");
+                let names = METRICS.iter().map(|metric| metric.name);
+                let all = names.chain(REQUEST_METRICS.iter().map(|metric| metric.name)).collect::<Vec<_>>().join(", ");
                 self.warnings.push(format!("unknown metric {name}; the available metrics are {all}"));
             }
             _ => {}
@@ -106,8 +110,18 @@ impl Lowering {
             Some(AtModifier::End) => Moment::End,
             Some(AtModifier::At(time)) => Moment::At(time.duration_since(UNIX_EPOCH).map_or(Ok(-TIME_MS_MAX), ms)?),
         };
-        let (apps, over_time, aggregation) = (selector.apps, None, None);
-        self.reads.push(Read { apps, kinds, moment, offset_ms, range_ms: 0, over_time, is_total: false, aggregation });
+        self.reads.push(Read {
+            apps: selector.apps,
+            kinds,
+            moment,
+            offset_ms,
+            range_ms: 0,
+            over_time: None,
+            requests: None,
+            is_rate: false,
+            merge_by: None,
+            aggregation: None,
+        });
         Ok(self.reads.len() - 1)
     }
 
@@ -160,19 +174,25 @@ impl Lowering {
             _ => return bad(format!("{name} is not supported: use topk, bottomk or count")),
         };
         let (aggregation, within) = (Aggregation { by, outcome }, self.node(expr)?);
-        if by.has(APP) {
-            return Ok(Node::Aggregate(aggregation, Box::new(within)));
-        }
-        if let Outcome::Reduced(reduce) = outcome {
+        if let Outcome::Reduced(reduce) = outcome
+            && !by.has(APP)
+        {
             self.check_adding(reduce, &within, &format!("sum({DISTRIBUTION}{{...}})"))?;
         }
         let Node::Read(place) = within else { return Ok(Node::Aggregate(aggregation, Box::new(within))) };
+        if requests::aggregate_while_reading(&mut self.reads[place], aggregation) {
+            return Ok(within);
+        }
+        if by.has(APP) || self.reads[place].requests.is_some() {
+            return Ok(Node::Aggregate(aggregation, Box::new(within)));
+        }
         match &mut self.reads[place] {
             // The leaders merge their apps, and send next to nothing.
-            Read { kinds, over_time: None, aggregation: None, is_total, .. }
+            Read { kinds, over_time: None, aggregation: None, merge_by, .. }
                 if outcome == Outcome::Reduced(Reduce::Sum) && kinds.len() == 1 && kinds[0].adds_up() =>
             {
-                (kinds[0].labels, *is_total) = (kinds[0].labels.only(by), true);
+                kinds[0].labels = kinds[0].labels.only(by);
+                *merge_by = Some(by);
             }
             read @ Read { aggregation: None, .. } if aggregation.of_parts().is_some() => {
                 read.aggregation = Some(aggregation);
@@ -199,6 +219,8 @@ impl Lowering {
         let Some(Kind { figure, .. }) = read.kinds.iter().find(|kind| !kind.adds_up() && !is_counted) else {
             return Ok(());
         };
+        let of_requests = read.requests.as_ref().map(|_| format!("sum(rate({DURATION}{{...}}[5m]))"));
+        let merged = of_requests.as_deref().unwrap_or(merged);
         let share = |ns: u64| format!("histogram_fraction(0, {}, {merged})", ns as f64 / 1e9);
         let instead = match *figure {
             Statistic::Quantile(quantile) => format!("histogram_quantile({}, {merged})", quantile.value()),

@@ -7,6 +7,9 @@
 //! A sample is the figure of the window that holds its moment, so a series is a staircase. A range ends at its evaluation time, so
 //! it does not include a window that begins there. Steps that stand on the same stair in all
 //! selectors are one *column*, which is computed once.
+//!
+//! The request metrics are different: they exist only inside `rate` and `increase`, and their ranges consist of complete minutes. See
+//! `requests` and `minutes`.
 
 mod aggregation;
 mod apps;
@@ -16,10 +19,12 @@ mod evaluate;
 mod exposition;
 mod limits;
 mod lower;
+mod minutes;
 mod operator;
 mod plan;
 mod reading;
 mod regex_cost;
+mod requests;
 mod response;
 mod selector;
 mod series;
@@ -31,9 +36,11 @@ pub use catalog::{DISTRIBUTION, METRICS};
 pub use columns::{Columns, Steps};
 pub use exposition::exposition;
 pub use limits::{Budget, LISTED_MAX, PromqlError, SELECTORS_MAX, TIME_MS_MAX};
+pub use minutes::Minutes;
 pub use plan::Plan;
 pub use reading::Reading;
+pub use requests::{REQUEST_METRICS, Requests};
 pub use response::{Shape, render};
 pub use selector::Selector;
-pub use series::{APP, Labels};
+pub use series::{APP, Labels, OUTCOME, ROUTE, STATUS};
 pub use syntax::check_regexes;

@@ -4,6 +4,7 @@ use super::aggregation::{Aggregation, Order, Reduce};
 use super::apps::Apps;
 use super::catalog::Kind;
 use super::operator::{Operator, Pairing, SetOperator};
+use super::requests::Requests;
 use super::series::{Labels, Names};
 
 /// A query.
@@ -51,8 +52,12 @@ pub struct Read {
     pub range_ms: i64,
     /// What is made of the figures of these windows. `None`: the windows are merged, and the figure is of that.
     pub over_time: Option<Reduce>,
-    /// Whether all apps are merged.
-    pub is_total: bool,
+    /// The series of a request metric. A counter has these instead of `kinds`.
+    pub requests: Option<Requests>,
+    /// Whether counts and sums are divided by the seconds that the range covers.
+    pub is_rate: bool,
+    /// The labels to keep, if the rollups of apps and routes are merged.
+    pub merge_by: Option<Names>,
     /// An aggregation of its series that can be done part by part.
     pub aggregation: Option<Aggregation>,
 }

@@ -28,13 +28,13 @@ impl Shape {
     }
 }
 
-/// The body of the answer, from the series of each read. `warning`: one more than those of the query itself.
+/// The body of the answer, from the series of each read. `more_warnings` are added to those of the query itself.
 pub fn render(
     plan: &Plan,
     columns: &Columns,
     (read, budget): (Vec<Vec<Series>>, Budget),
     shape: Shape,
-    warning: Option<String>,
+    more_warnings: Vec<String>,
 ) -> Result<String, PromqlError> {
     let mut series = joined(Evaluation { read, times: &columns.times, budget }.of(&plan.root)?)?;
     let kind = match (shape, plan.yields) {
@@ -62,7 +62,8 @@ pub fn render(
         }
     }
     body += "]}";
-    let warnings: BTreeSet<_> = plan.warnings.iter().cloned().chain(columns.warnings(plan)).chain(warning).collect();
+    let warnings: BTreeSet<_> =
+        plan.warnings.iter().cloned().chain(columns.warnings(plan)).chain(more_warnings).collect();
     if !warnings.is_empty() {
         body += &format!(r#","warnings":{}"#, serde_json::json!(warnings));
     }

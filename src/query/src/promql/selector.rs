@@ -3,6 +3,7 @@
 use super::apps::Apps;
 use super::catalog::{DISTRIBUTION, Kind, METRICS, Metric};
 use super::limits::{PromqlError, bad};
+use super::requests::{REQUEST_METRICS, RequestMetric, Requests};
 use super::series::{APP, LABELS, Labels, NAME, QUANTILE};
 use super::syntax;
 use promql_parser::label::{MatchOp, Matcher};
@@ -65,7 +66,22 @@ impl Selector {
         Ok(kinds)
     }
 
-    /// The labels of all series that it has of each app, but for the app.
+    /// Returns the series that it has of a request metric.
+    pub(super) fn requests_of(&self, metric: &'static RequestMetric) -> Requests {
+        Requests::new(metric, &self.others)
+    }
+
+    /// Returns the series that it has of each request metric that it can match.
+    pub fn requests(&self) -> Vec<Requests> {
+        REQUEST_METRICS.iter().map(|metric| self.requests_of(metric)).filter(Requests::can_match).collect()
+    }
+
+    /// Returns whether it has a matcher for this label, which is not the app.
+    pub(super) fn has_matcher(&self, label: &str) -> bool {
+        self.others.iter().any(|matcher| matcher.name == label)
+    }
+
+    /// The labels of all series that it has of each app, but for the app. Request metrics are not among them.
     pub fn listed(&self) -> Result<Vec<Labels>, PromqlError> {
         let distribution = self.has_distribution().then(|| Labels::default().with(NAME, DISTRIBUTION));
         Ok(self.kinds()?.into_iter().map(|kind| kind.labels).chain(distribution).collect())

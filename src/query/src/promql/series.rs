@@ -13,8 +13,14 @@ pub const APP: &str = "app_id";
 pub const LIMIT: &str = "limit";
 /// The label with a quantile.
 pub const QUANTILE: &str = "quantile";
+/// The label that says whether requests succeeded: `ok`, `error` or `unknown`.
+pub const OUTCOME: &str = "outcome";
+/// The label with the route.
+pub const ROUTE: &str = "route";
+/// The label with the status.
+pub const STATUS: &str = "status";
 /// All labels, in order.
-pub const LABELS: [&str; 4] = [NAME, APP, LIMIT, QUANTILE];
+pub const LABELS: [&str; 7] = [NAME, APP, LIMIT, OUTCOME, QUANTILE, ROUTE, STATUS];
 
 fn place(name: &str) -> Option<usize> {
     LABELS.iter().position(|label| *label == name)
@@ -81,6 +87,11 @@ impl Labels {
     pub fn with_those_of(mut self, other: &Labels, names: Names) -> Labels {
         (0..LABELS.len()).filter(|place| names.0[*place]).for_each(|place| self.0[place].clone_from(&other.0[place]));
         self
+    }
+
+    /// Returns these labels together with those that only `other` has.
+    pub fn joined(&self, other: &Labels) -> Labels {
+        Labels(std::array::from_fn(|place| self.0[place].as_ref().or(other.0[place].as_ref()).cloned()))
     }
 
     /// Without the metric's name.

@@ -4,8 +4,8 @@ use super::apps::Apps;
 use super::limits::{OPERATORS_MAX, QUERY_BYTES_MAX};
 use super::*;
 use hourmark_auth::Scope;
-use hourmark_model::domain::{AppId, ResponseTime, Rollup, SketchConfig, Window};
-use hourmark_model::format::AppRollups;
+use hourmark_model::domain::{AppId, EventTime, Hour, Resolution, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_model::format::SeriesRollups;
 use promql_parser::label::Matcher;
 use promql_parser::parser::token::T_EQL_REGEX;
 use proptest::prelude::*;
@@ -19,6 +19,8 @@ const QUERIES: &[&str] = &[
     "clamp(round(quantile_over_time(0.5, hourmark_responses[7200]), 5), 1, 9) or absent(x) unless vector(time())",
     r#"sort(quantile without (limit) (0.9, {__name__=~".+", limit!='1'})) and on () hour() < scalar(count(x))"#,
     "hourmark_responses[3h] offset 1",
+    r#"sum by (status) (rate(hourmark_route_requests_total{route=~"/.*", outcome!="ok"}[90s] offset -5m))"#,
+    r#"histogram_sum(sum by (route) (increase(hourmark_route_request_duration_seconds{outcome="ok"}[1d] @ end())))"#,
 ];
 
 #[rustfmt::skip]
@@ -39,7 +41,8 @@ fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, PromqlError> {
     let (sketch, mut rollup, mut read) = (SketchConfig::default(), Rollup::default(), Vec::new());
     rollup.record(ResponseTime(5), false, &sketch);
     shape.check(plan)?;
-    let columns = Columns::new(plan, steps, Window::Hour)?;
+    let minutes = Minutes { from: Some(Hour(500_001)), now: EventTime(1_800_007_000_000) };
+    let columns = Columns::new(plan, steps, Resolution::Hour, minutes)?;
     for one in &plan.reads {
         let (mut reading, scan) = Reading::begin(one, &columns, None, &sketch, Budget::default())?;
         let periods = scan.map(|scan| scan.periods.0).unwrap_or_default();
@@ -47,11 +50,11 @@ fn run(plan: &Plan, steps: Steps, shape: Shape) -> Result<String, PromqlError> {
         assert!(periods.windows(2).all(|pair| pair[0].end <= pair[1].start));
         for app in ["a", "b"] {
             let rollups = (0..periods.len()).map(|place| (place, rollup.clone())).collect();
-            reading.add(&AppRollups { app: AppId::new(app).unwrap(), rollups })?;
+            reading.add(&SeriesRollups { app: AppId::new(app).unwrap(), route: Route::new("/"), rollups })?;
         }
         read.push(reading.finish()?.0);
     }
-    render(plan, &columns, (read, Budget::default()), shape, None)
+    render(plan, &columns, (read, Budget::default()), shape, Vec::new())
 }
 
 #[test]
@@ -74,6 +77,13 @@ fn what_is_not_supported_says_what_to_write() {
         (r#"label_replace(x, "a", "b", "c", "d")"#, "legend"),
         (r#"count_values("a", x)"#, "count"),
         (r#"x{a="1" or a="2"}"#, "between two selectors"),
+        ("hourmark_requests_total", "rate(hourmark_requests_total[5m])"),
+        ("irate(hourmark_requests_total[5m])", "use rate("),
+        ("rate(hourmark_request_duration_seconds[5m])", "histogram_quantile(0.99, sum by"),
+        ("histogram_avg(rate(hourmark_requests_total[5m]))", "hourmark_request_duration_seconds"),
+        ("avg(histogram_avg(rate(hourmark_request_duration_seconds[5m])))", "histogram_avg(sum(rate("),
+        ("histogram_avg(sum by (outcome) (rate(hourmark_request_duration_seconds[5m])))", r#"outcome="ok""#),
+        (r#"histogram_avg(rate(hourmark_request_duration_seconds{status="500"}[5m]))"#, r#"outcome="error""#),
         ("sin(x)", "the supported functions are abs"),
     ] {
         assert!(refusal(query).contains(instead), "{query}: {}", refusal(query));
@@ -202,6 +212,24 @@ proptest! {
             if let Some(body) = plan.as_ref().ok().and_then(|plan| run(plan, steps, shape).ok()) {
                 prop_assert!(serde_json::from_str::<serde_json::Value>(&body).is_ok(), "{body}");
             }
+        }
+    }
+
+    /// `Columns::periods` relies on the order.
+    #[test]
+    fn ranges_of_requests_have_complete_windows_and_never_move_back(
+        from in prop::option::of(0..6_u32),
+        now in 120..300_i64,
+        length in 1..150_i64,
+    ) {
+        let minutes = Minutes { from: from.map(Hour), now: EventTime(now.unsigned_abs() * 60_000 + 1) };
+        let is_border = |minute: i64| minute % 60 == 0 || from.is_some_and(|from| minute >= i64::from(from) * 60);
+        let ranges: Vec<_> = (0..500).map(|end| (end, minutes.covered(end * 60_000, length * 60_000))).collect();
+        for pair in ranges.windows(2) {
+            let ((end, range), (_, next)) = (&pair[0], &pair[1]);
+            prop_assert!(range.start <= next.start && range.end <= next.end, "{pair:?}");
+            prop_assert!(is_border(range.start) && is_border(range.end) && range.end <= now, "{pair:?}");
+            prop_assert!(*end > now || !range.is_empty(), "{pair:?}");
         }
     }
 

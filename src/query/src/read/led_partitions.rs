@@ -8,7 +8,8 @@ use cluster_base::PartitionId;
 use hourmark_auth::Workers;
 use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
 use hourmark_model::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, Scanned, StoredAt, StoredRollup,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, SeriesPage, SeriesSelection, StoredAt,
+    StoredRollup,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +34,8 @@ pub struct Summary {
     pub hours: u64,
     /// Their merged rollup.
     pub rollup: Rollup,
+    /// Whether a route was selected, and the app had too many routes in the range. Some events of the route may be missing then.
+    pub has_overflow: bool,
 }
 
 impl Summary {
@@ -136,7 +139,7 @@ impl LedPartitions {
         let (stored, open) = self.completed(partition, open_selection, deadline, read, |stored| stored.at).await?;
         let last = stored.hours.last().filter(|_| stored.has_more);
         let next = last.map(|last| Hour(last.0 + 1));
-        let mut summary = Summary { hours: stored.hours.len() as u64, rollup: stored.rollup };
+        let mut summary = Summary { hours: stored.hours.len() as u64, rollup: stored.rollup, has_overflow: false };
         let mut only_open = BTreeSet::new();
         let deltas = open.tables.iter().flat_map(|table| &table.deltas);
         // As in `hours`, open windows after the last row that was read are left for the next page.
@@ -169,13 +172,20 @@ impl LedPartitions {
     pub async fn scan(
         &self,
         partition: PartitionId,
-        selection: &ScanSelection,
+        selection: &SeriesSelection,
         deadline: Instant,
-    ) -> Result<Scanned, ReadError> {
-        let (open_selection, read) =
-            (OpenSelection::Scan(selection.clone()), || self.stored.scan(partition, selection));
-        let (stored, open) = self.completed(partition, open_selection, deadline, read, |stored| stored.at).await?;
-        Ok(open.tables.into_iter().fold(stored.scanned, |all, table| all.merge(table.scanned, &self.sketch)))
+    ) -> Result<SeriesPage, ReadError> {
+        loop {
+            let open = self.open.open_series(partition, selection.clone(), deadline).await?;
+            let stored = self.stored.scan(partition, selection).await?;
+            if let Some(first) = open.iter().position(|table| table.base == stored.at.consumed) {
+                return Ok(open
+                    .into_iter()
+                    .skip(first)
+                    .fold(stored.page, |all, table| all.merge(table.page, &self.sketch)));
+            }
+            pause_before_rereading(deadline).await?;
+        }
     }
 
     /// Reads open windows and then stored rows, again and again until no checkpoint was applied in between. Returns only the open
@@ -198,14 +208,17 @@ impl LedPartitions {
                 open.watermark_ms = open.watermark_ms.max(watermark_ms);
                 return Ok((stored, open));
             }
-            if Instant::now() + REREAD_PAUSE >= deadline {
-                return Err(ReadError::Unavailable(
-                    "checkpoints kept interrupting the read until the deadline".to_owned(),
-                ));
-            }
-            tokio::time::sleep(REREAD_PAUSE).await;
+            pause_before_rereading(deadline).await?;
         }
     }
+}
+
+async fn pause_before_rereading(deadline: Instant) -> Result<(), ReadError> {
+    if Instant::now() + REREAD_PAUSE >= deadline {
+        return Err(ReadError::Unavailable("checkpoints kept interrupting the read until the deadline".to_owned()));
+    }
+    tokio::time::sleep(REREAD_PAUSE).await;
+    Ok(())
 }
 
 /// Merges lists of apps, in which an app may occur several times. Returns the first `apps_max` by name.

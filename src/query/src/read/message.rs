@@ -9,12 +9,12 @@
 //! current version is not sent. The transport adds a checksum for the whole message.
 
 use super::replica::{AppsPage, BEHIND_PREFIX, Progress, ReadError};
-use crate::scan::accumulator::{Accumulator, Reduction};
+use super::scan_message::{ScanResponse, SeriesResponse};
+use crate::scan::accumulator::Reduction;
 use crate::state::Version;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Hour, Rollup};
-use hourmark_model::format;
-use hourmark_model::format::{AppRollups, AppSelection, HourSelection, ScanSelection, StoredRollup};
+use hourmark_model::domain::{AppId, Hour, Statistic};
+use hourmark_model::format::{AppSelection, HourSelection, ScanSelection, SeriesSelection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -57,8 +57,10 @@ pub enum LeaderRequest {
     Apps(AppSelection),
     /// How far the partition's events are aggregated.
     Progress,
-    /// A page of a scan, from feature level 3 on.
-    Scan(ScanSelection, Reduction),
+    /// A page of a scan, at feature levels 3 and 4.
+    Scan(ScanSelection, Reduction<Statistic>),
+    /// A page of a scan, from feature level 5 on.
+    Series(SeriesSelection, Reduction),
 }
 
 /// Asks for hours of an app.
@@ -99,60 +101,8 @@ pub enum LeaderResponse {
     Progress(Progress),
     /// To [`LeaderRequest::Scan`].
     Scan(ScanResponse),
-}
-
-/// A page of a scan.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ScanResponse {
-    /// What was wanted of it.
-    pub kept: EncodedAccumulator,
-    /// The next page begins after this name; `None` if there is none.
-    pub through: Option<AppId>,
-    /// See [`Scanned::is_undivided`](hourmark_model::format::Scanned::is_undivided).
-    pub is_undivided: bool,
-}
-
-/// A [`Accumulator`] with its rollups in the layout of stored rows.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct EncodedAccumulator {
-    apps: Vec<(AppId, Vec<(usize, Bytes)>)>,
-    app_count: u64,
-    totals: Vec<(usize, Bytes)>,
-}
-
-impl EncodedAccumulator {
-    /// Encodes the totals, and apps until they have `bytes_max`. Returns the last of these too if others are left out.
-    pub fn encode(gathered: Accumulator, bytes_max: usize) -> (EncodedAccumulator, Option<AppId>) {
-        let encode = |rollups: Vec<(usize, Rollup)>| -> Vec<_> {
-            rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
-        };
-        let mut kept =
-            EncodedAccumulator { apps: Vec::new(), app_count: gathered.app_count, totals: encode(gathered.totals) };
-        let mut bytes = 0;
-        for AppRollups { app, rollups } in gathered.apps {
-            if bytes >= bytes_max {
-                let last = kept.apps.last().map(|(app, _)| app.clone());
-                return (EncodedAccumulator { app_count: kept.apps.len() as u64, ..kept }, last);
-            }
-            let rows = encode(rollups);
-            bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
-            kept.apps.push((app, rows));
-        }
-        (kept, None)
-    }
-
-    /// Decodes the rollups.
-    pub fn decode(self) -> Result<Accumulator, format::Error> {
-        let decode = |rows: Vec<(usize, Bytes)>| -> Result<Vec<_>, format::Error> {
-            rows.into_iter().map(|(place, row)| Ok((place, StoredRollup::decode(&row)?.rollup))).collect()
-        };
-        let apps = self.apps.into_iter().map(|(app, rows)| decode(rows).map(|rollups| AppRollups { app, rollups }));
-        Ok(Accumulator {
-            apps: apps.collect::<Result<_, _>>()?,
-            app_count: self.app_count,
-            totals: decode(self.totals)?,
-        })
-    }
+    /// To [`LeaderRequest::Series`].
+    Series(SeriesResponse),
 }
 
 /// An hour in an answer.
@@ -244,11 +194,12 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scan::accumulator::Ranking;
+    use crate::read::scan_message::EncodedAccumulator;
+    use crate::scan::accumulator::{Criterion, Ranking};
     use crate::state::HourState;
     use cluster_base::Offset;
-    use hourmark_model::domain::{QuarterHour, Statistic};
-    use hourmark_model::format::{AppFilter, AppHours, Periods, golden};
+    use hourmark_model::domain::{OutcomeKind, QuarterHour, Route};
+    use hourmark_model::format::{AppFilter, AppHours, Cursor, Periods, RouteFilter, golden};
     use proptest::prelude::*;
 
     fn app() -> AppId {
@@ -266,7 +217,16 @@ mod tests {
         let scan = ScanSelection { apps: AppFilter::named(&app()), after: Some(app()), periods, reads_max: 4096 };
         let figure = Some(Statistic::Apdex(300_000_000));
         let ranking = Ranking { period: 1, figure, is_change: true, is_ascending: false, count_min: 5, apps_max: 10 };
+        let route = Route::new("GET /cart").unwrap();
+        let series = SeriesSelection {
+            routes: RouteFilter::One(route.clone()),
+            outcome: Some(OutcomeKind::Error),
+            after: Some(Cursor { app: app(), route: Some(route) }),
+            ..SeriesSelection::from(&scan)
+        };
+        let by_errors = Reduction::TopK(ranking.clone()).map(|_| Some(Criterion::ErrorRate)).unwrap();
         vec![
+            ("read-series-v1", LeaderRequest::Series(series, by_errors)),
             ("read-hours-v1", LeaderRequest::Hours(hours)),
             ("read-summary-v1", LeaderRequest::Summary { app: app(), from: Hour(0), to: Hour(9), hours_max: 1_000 }),
             ("read-apps-v1", LeaderRequest::Apps(apps)),
@@ -284,7 +244,17 @@ mod tests {
         let apps = vec![AppHours { app: app(), first: Hour(3), last: Hour(498_740) }];
         let periods = vec![(1, Bytes::from_static(b"row"))];
         let kept = EncodedAccumulator { apps: vec![(app(), periods.clone())], app_count: 7, totals: periods };
+        let route = Route::new("GET /cart");
+        let series = SeriesResponse {
+            kept: kept.clone(),
+            routes: vec![route.clone()],
+            route_events: 5,
+            has_overflow: true,
+            through: Some(Cursor { app: app(), route }),
+            undivided: Some(Hour(3)),
+        };
         vec![
+            ("answer-series-v1", Ok(LeaderResponse::Series(series))),
             ("answer-hours-v1", Ok(LeaderResponse::Hours { is_known: true, rows, has_more: true })),
             (
                 "answer-summary-v1",

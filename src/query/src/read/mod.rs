@@ -4,4 +4,5 @@ pub mod led_partitions;
 pub mod message;
 pub mod partitions;
 pub mod replica;
+pub mod scan_message;
 pub mod serve;

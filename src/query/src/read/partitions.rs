@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, Window};
+use hourmark_model::domain::{EventTime, Hour, Window};
 use tokio::time::Instant;
 
 /// Finds partitions and asks their leaders. `src/node` implements it with the cluster.
@@ -29,6 +29,12 @@ pub trait Conditions: Send + Sync + 'static {
 
     /// Whether all nodes understand a scan.
     fn can_scan(&self) -> bool;
+
+    /// Whether all nodes understand routes, outcomes and minutes.
+    fn has_breakdowns(&self) -> bool;
+
+    /// The first hour that the retention of minutes covers now; `None` if the cluster keeps no minutes. Later hours may lack them too.
+    fn minutes_from(&self) -> Option<Hour>;
 }
 
 /// No leader has answered. Asking again is always safe.

@@ -10,8 +10,8 @@
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
 use hourmark_model::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenWindows, ScanSelection, StoredApps, StoredHours,
-    StoredScan, StoredSummary,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps,
+    StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub trait StoredReads: Send + Sync + 'static {
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError>;
 
     /// A page of a scan, all of the same `consumed`.
-    async fn scan(&self, partition: PartitionId, selection: &ScanSelection) -> Result<StoredScan, ReadError>;
+    async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError>;
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)
@@ -52,6 +52,14 @@ pub trait LeaderReads: Send + Sync + 'static {
         selection: OpenSelection,
         deadline: Instant,
     ) -> Result<OpenWindows, ReadError>;
+
+    /// Like [`LeaderReads::open_windows`], for a page of a scan. Returns one page for each table, oldest first.
+    async fn open_series(
+        &self,
+        partition: PartitionId,
+        selection: SeriesSelection,
+        deadline: Instant,
+    ) -> Result<Vec<OpenSeries>, ReadError>;
 }
 
 /// How far a replica has aggregated its partition's events.

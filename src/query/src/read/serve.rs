@@ -2,16 +2,17 @@
 
 use super::led_partitions::{LedPartitions, Summary};
 use super::message::{
-    EncodedAccumulator, HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request,
-    ResponseRow, ScanResponse, encode_response,
+    HoursRequest, LeaderRequest, LeaderResponse, RESPONSE_BYTES_MAX, RESPONSE_HOURS_MAX, Request, ResponseRow,
+    encode_response,
 };
 use super::replica::ReadError;
-use crate::scan::accumulator::{Accumulator, Reduction};
+use super::scan_message::SeriesResponse;
+use crate::scan::accumulator::{Accumulator, Criterion, Reduction};
 use crate::state::{HourRow, Version};
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{HourSelection, StoredRollup};
+use hourmark_model::format::{HourSelection, SeriesSelection, StoredRollup};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,16 +58,33 @@ impl LedPartitions {
                 self.progress(partition).map(LeaderResponse::Progress).ok_or(ReadError::NoReplica)
             }
             LeaderRequest::Scan(selection, keep) => {
-                let scanned = self.scan(partition, &selection, deadline).await?;
-                let (through, is_undivided) = (scanned.through.clone(), scanned.is_undivided);
-                // Only apps in the order of their names can be left for the next page. A ranking has few.
-                let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
-                let sketch = self.sketch().clone();
-                let encode = move || EncodedAccumulator::encode(Accumulator::of(scanned, &keep, &sketch), bytes_max);
-                let (kept, last) = self.workers.run(None, encode).await;
-                Ok(LeaderResponse::Scan(ScanResponse { kept, through: last.or(through), is_undivided }))
+                let keep = keep.map(|statistic| Some(Criterion::Latency(statistic))).expect("every statistic converts");
+                let page = self.serve_scan(partition, (&selection).into(), keep, deadline).await?;
+                Ok(LeaderResponse::Scan(page.into()))
+            }
+            LeaderRequest::Series(selection, keep) => {
+                self.serve_scan(partition, selection, keep, deadline).await.map(LeaderResponse::Series)
             }
         }
+    }
+
+    async fn serve_scan(
+        &self,
+        partition: PartitionId,
+        selection: SeriesSelection,
+        keep: Reduction,
+        deadline: Instant,
+    ) -> Result<SeriesResponse, ReadError> {
+        let page = self.scan(partition, &selection, deadline).await?;
+        let (through, undivided) = (page.through.clone(), page.undivided);
+        // Only series in the order of their names can be left for the next page. A ranking has few.
+        let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };
+        let sketch = self.sketch().clone();
+        let encode = move || {
+            let kept = Accumulator::of(page, &selection.routes, &keep, &sketch);
+            SeriesResponse::encode(kept, through, undivided, bytes_max)
+        };
+        Ok(self.workers.run(None, encode).await)
     }
 
     async fn serve_hours(

@@ -3,21 +3,27 @@
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
 use crate::response::numbers::Numbers;
-use hourmark_model::domain::{Bounded, NS_PER_MS, Quantile, ResponseTime, Rollup, SketchConfig, Statistic};
+use crate::scan::accumulator::Criterion;
+use hourmark_model::domain::{
+    Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
+};
 use serde::Serialize;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
-/// The parameters that say what to measure, as they were written.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct MeasuresText<'a> {
-    /// Quantiles from 0 to 1, separated by commas.
-    pub q: Option<&'a str>,
-    /// The response time below which events are counted: `300`, `300ms` or `0.3s`.
-    pub below: Option<&'a str>,
-    /// The Apdex target, in the same format as `below`.
-    pub apdex: Option<&'a str>,
-    /// The share of events that should be faster than `below`: `0.999`, `99.9` or `99.9%`.
-    pub slo: Option<&'a str>,
+/// The parameters that request optional statistics, as the client wrote them. The comments on the fields are published in
+/// `/openapi.json`.
+#[derive(Debug, Clone, Default, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct MeasureParameters {
+    /// Count the events that took less than this number of milliseconds.
+    #[param(example = "300")]
+    pub below: Option<String>,
+    /// Compute the Apdex score for this target, in milliseconds.
+    #[param(example = "300")]
+    pub apdex: Option<String>,
+    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
+    /// faster than `below` and not fail.
+    pub slo: Option<String>,
 }
 
 /// What to measure.
@@ -27,7 +33,7 @@ pub struct Measures {
     pub quantiles: Vec<Quantile>,
     below: Option<ResponseTime>,
     apdex: Option<ResponseTime>,
-    /// The share of events that should be below `below`.
+    /// The share of events that should be below `below` and not fail.
     slo: Option<f64>,
     sketch: SketchConfig,
 }
@@ -89,16 +95,17 @@ pub struct ApdexResponse {
     pub high: f64,
 }
 
-/// The status of a service level objective (SLO) for the fraction of events below the limit.
+/// The status of a service level objective (SLO) for the fraction of good events: those that are below the limit and
+/// did not fail.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = SloAnswer)]
 pub struct SloResponse {
-    /// The fraction of events that should be below the limit.
+    /// The fraction of events that should be good.
     #[schema(example = 0.999)]
     pub objective: f64,
     /// Whether the objective is met.
     pub state: SloState,
-    /// The error budget: the number of events that may be at or above the limit.
+    /// The error budget: the number of events that may fail, or be at or above the limit.
     pub budget: f64,
     /// The fraction of the error budget that is spent. It is above 1 if the objective is missed.
     pub spent: f64,
@@ -141,6 +148,10 @@ pub struct Comparison {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub apdex: Option<Change>,
+    /// The change of the error rate. Present if both ranges have events with an outcome.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub error_rate: Option<Change>,
 }
 
 /// The change of one statistic.
@@ -167,8 +178,12 @@ pub enum Direction {
 }
 
 impl Measures {
-    /// Reads the parameters.
-    pub fn parse(text: MeasuresText<'_>, sketch: &SketchConfig) -> Result<Measures, InvalidParameter> {
+    /// Reads the parameters, and `q`.
+    pub fn parse(
+        q: Option<&str>,
+        text: &MeasureParameters,
+        sketch: &SketchConfig,
+    ) -> Result<Measures, InvalidParameter> {
         if text.slo.is_some() && text.below.is_none() {
             return Err(InvalidParameter::new(
                 "slo",
@@ -176,18 +191,20 @@ impl Measures {
             ));
         }
         Ok(Measures {
-            quantiles: parse_quantiles(text.q)?,
-            below: text.below.map(|text| limit("below", text)).transpose()?,
-            apdex: text.apdex.map(|text| limit("apdex", text)).transpose()?,
-            slo: text.slo.map(objective).transpose()?,
+            quantiles: parse_quantiles(q)?,
+            below: text.below.as_deref().map(|text| limit("below", text)).transpose()?,
+            apdex: text.apdex.as_deref().map(|text| limit("apdex", text)).transpose()?,
+            slo: text.slo.as_deref().map(objective).transpose()?,
             sketch: sketch.clone(),
         })
     }
 
     /// Parses the name of a statistic, such as `p99`. An error names `parameter`.
-    pub fn parse_statistic(&self, parameter: &'static str, name: &str) -> Result<Statistic, InvalidParameter> {
+    pub fn parse_criterion(&self, parameter: &'static str, name: &str) -> Result<Criterion, InvalidParameter> {
         let quantile = |q: Option<f64>| q.and_then(Quantile::new).map(Statistic::Quantile);
         let figure = match name {
+            "error_rate" => return Ok(Criterion::ErrorRate),
+            "error_count" => return Ok(Criterion::ErrorCount),
             "count" => Some(Statistic::Count),
             "sum" => Some(Statistic::Sum),
             "average" => Some(Statistic::Average),
@@ -198,9 +215,10 @@ impl Measures {
             "apdex" => self.apdex.map(|target| Statistic::Apdex(target.0)),
             _ => quantile(name.strip_prefix('p').and_then(percent)),
         };
-        let names = "count, sum, average, min, max, median or a percentile such as p99; below and apdex also work if \
-                     the parameter of the same name is set";
+        let names = "error_rate, error_count, count, sum, average, min, max, median or a percentile such as p99; below \
+                     and apdex also work if the parameter of the same name is set";
         figure
+            .map(Criterion::Latency)
             .ok_or_else(|| InvalidParameter::new(parameter, format!("{name:?} is not a known statistic: use {names}")))
     }
 
@@ -223,14 +241,17 @@ impl Measures {
             let Bounded { value, low, high } = Statistic::Apdex(target.0).of(rollup, &self.sketch);
             ApdexResponse { target_ms: target.as_ms(), value, low, high }
         });
-        let slo =
-            self.slo.zip(below.as_ref()).map(|(objective, below)| SloResponse::new(objective, below, rollup.count()));
+        let slo = self
+            .slo
+            .zip(self.below)
+            .map(|(objective, limit)| SloResponse::new(objective, self.count_good(rollup, limit), rollup.count()));
         Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo }
     }
 
     /// Compares two rollups that are not empty.
     pub fn compare(&self, before: &Rollup, now: &Rollup) -> Comparison {
         let change = |figure: Statistic| Change::new(figure.of(before, &self.sketch), figure.of(now, &self.sketch));
+        let error_rate = |rollup: &Rollup| rollup.error_rate().map(|value| Bounded { value, low: value, high: value });
         Comparison {
             before: self.of(before),
             count: change(Statistic::Count),
@@ -239,22 +260,40 @@ impl Measures {
             quantiles: self.quantiles.iter().map(|quantile| change(Statistic::Quantile(*quantile))).collect(),
             below: self.below.map(|limit| change(Statistic::Below(limit.0))),
             apdex: self.apdex.map(|target| change(Statistic::Apdex(target.0))),
+            error_rate: error_rate(before).zip(error_rate(now)).map(|(before, now)| Change::new(before, now)),
         }
+    }
+
+    /// Counts the events that are below `limit` and did not fail. An event without an outcome did not fail.
+    fn count_good(&self, rollup: &Rollup, limit: ResponseTime) -> Below {
+        let none = Below { count: 0, low: 0, high: 0 };
+        let below = |kind| rollup.part(kind).map_or(none, |part| part.below(limit, &self.sketch));
+        let succeeded = below(OutcomeKind::Ok);
+        let unknown = rollup.count() - rollup.outcome_count();
+        if unknown == 0 {
+            return succeeded;
+        }
+        // Events without an outcome have no distribution of their own. The bounds of a difference cross over.
+        let all = rollup.below(limit, &self.sketch);
+        let failed = below(OutcomeKind::Error);
+        let low = all.low.saturating_sub(failed.high).max(succeeded.low);
+        let high = all.high.saturating_sub(failed.low).min(succeeded.high + unknown);
+        Below { count: all.count.saturating_sub(failed.count).max(low).min(high), low, high }
     }
 }
 
 impl SloResponse {
-    fn new(objective: f64, below: &BelowResponse, count: u64) -> SloResponse {
+    fn new(objective: f64, good: Below, count: u64) -> SloResponse {
         // In billionths: as doubles, 1 - 0.999 is not 0.001.
         let budget = ((1.0 - objective) * 1e9).round() * count as f64 / 1e9;
-        let spent = |below: u64| (count - below) as f64 / budget;
-        let (spent_low, spent_high) = (spent(below.count_high), spent(below.count_low));
+        let spent = |good: u64| (count - good) as f64 / budget;
+        let (spent_low, spent_high) = (spent(good.high), spent(good.low));
         let state = match () {
             () if spent_high <= 1.0 => SloState::Met,
             () if spent_low > 1.0 => SloState::Missed,
             () => SloState::WithinBounds,
         };
-        SloResponse { objective, state, budget, spent: spent(below.count), spent_low, spent_high }
+        SloResponse { objective, state, budget, spent: spent(good.count), spent_low, spent_high }
     }
 }
 
@@ -293,4 +332,32 @@ fn objective(text: &str) -> Result<f64, InvalidParameter> {
 /// Moves the point in the text: 99.9 / 100 is not the double that 0.999 is.
 fn percent(text: &str) -> Option<f64> {
     format!("{text}e-2").parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::Outcome;
+    use proptest::prelude::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn the_number_of_good_events_lies_within_its_bounds(
+            events in prop::collection::vec((290u64..310, prop::option::of(any::<bool>())), 1..400),
+        ) {
+            let sketch = SketchConfig::default();
+            let mut rollup = Rollup::default();
+            for (ms, has_failed) in &events {
+                let values = [ResponseTime(ms * NS_PER_MS)].into_iter();
+                rollup.record_with(Outcome::new(None, *has_failed), values, 0, &sketch);
+            }
+            let exact = events.iter().filter(|(ms, has_failed)| *ms < 300 && *has_failed != Some(true)).count() as u64;
+            let measures = Measures::parse(None, &MeasureParameters::default(), &sketch).unwrap();
+            let good = measures.count_good(&rollup, ResponseTime(300 * NS_PER_MS));
+            let bounds = good.low..=good.high;
+            prop_assert!(bounds.contains(&exact) && bounds.contains(&good.count), "{} {:?}", exact, good);
+        }
+    }
 }

@@ -4,8 +4,9 @@ pub mod measures;
 pub mod time_range;
 
 use crate::error::InvalidParameter;
-use hourmark_model::domain::{AppId, EventTime, Hour, Quantile};
-use hourmark_model::format::Token;
+use crate::scan::EventFilter;
+use hourmark_model::domain::{AppId, EventTime, Hour, OutcomeKind, Quantile, Route};
+use hourmark_model::format::{RouteFilter, Token};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -49,6 +50,9 @@ pub struct HourParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
+    #[param(pattern = "^(ok|error)$")]
+    pub outcome: Option<String>,
 }
 
 /// The parameters of a query for a page of hours, apart from its time range.
@@ -73,9 +77,12 @@ pub struct HoursParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
+    #[param(pattern = "^(ok|error)$")]
+    pub outcome: Option<String>,
 }
 
-/// The parameters of a query for a summary, apart from its time range.
+/// The parameters of a query for a summary, apart from those that it shares with other queries.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -83,15 +90,6 @@ pub struct SummaryParameters {
     /// The app, if it is not in the path.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Count the events that took less than this number of milliseconds.
-    #[param(example = "300")]
-    pub below: Option<String>,
-    /// Compute the Apdex score for this target, in milliseconds.
-    #[param(example = "300")]
-    pub apdex: Option<String>,
-    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
-    /// faster than `below`.
-    pub slo: Option<String>,
     /// Compare with the same time range one `hour`, `day` or `week` earlier.
     #[param(pattern = "^(hour|day|week)$")]
     pub compare: Option<String>,
@@ -124,6 +122,18 @@ pub struct AppsParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+}
+
+/// The parameters that select some of an app's events. The comments on the fields are published in `/openapi.json`.
+#[derive(Debug, Default, Clone, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct FilterParameters {
+    /// Select only the events of this route, such as `GET /cart/{id}`. IDs are replaced as they are in events, so
+    /// `GET /cart/7` selects the same route.
+    pub route: Option<String>,
+    /// Select only the successes (`ok`) or only the failures (`error`). Events without an outcome are neither.
+    #[param(pattern = "^(ok|error)$")]
+    pub outcome: Option<String>,
 }
 
 /// The read consistency. A `linearizable` result includes all events that were acknowledged before the query. A `local`
@@ -162,6 +172,40 @@ impl Consistency {
                 Err(InvalidParameter::new("consistency", format!("must be linearizable or local, not {other:?}")))
             }
         }
+    }
+}
+
+impl FilterParameters {
+    /// Reads `route` and `outcome`.
+    pub fn parse(&self) -> Result<EventFilter, InvalidParameter> {
+        let route = self.route.as_deref().map(parse_route).transpose()?;
+        Ok(EventFilter { route, outcome: parse_outcome(self.outcome.as_deref())? })
+    }
+}
+
+fn parse_route(text: &str) -> Result<Route, InvalidParameter> {
+    let mut name = String::new();
+    Route::write_name("", text, &mut name);
+    Route::new(&name).ok_or_else(|| InvalidParameter::new("route", "is blank: use a name such as `GET /cart/{id}`"))
+}
+
+/// Reads `outcome`.
+pub fn parse_outcome(text: Option<&str>) -> Result<Option<OutcomeKind>, InvalidParameter> {
+    match text {
+        None => Ok(None),
+        Some("ok") => Ok(Some(OutcomeKind::Ok)),
+        Some("error") => Ok(Some(OutcomeKind::Error)),
+        Some(other) => Err(InvalidParameter::new("outcome", format!("must be ok or error, not {other:?}"))),
+    }
+}
+
+/// Reads `group_by`, and returns the series that a scan reads of each app, unless `filter` selects a route.
+pub fn parse_group_by(text: Option<&str>, filter: &EventFilter) -> Result<RouteFilter, InvalidParameter> {
+    match text {
+        None => Ok(RouteFilter::Merged),
+        Some("route") if filter.route.is_none() => Ok(RouteFilter::Each),
+        Some("route") => Err(InvalidParameter::new("group_by", "cannot be combined with `route`")),
+        Some(other) => Err(InvalidParameter::new("group_by", format!("must be route, not {other:?}"))),
     }
 }
 
@@ -316,7 +360,7 @@ mod tests {
 
         #[test]
         fn any_text_is_read_or_refused(text: String) {
-            let _ = (parse_hour(&text), parse_quantiles(Some(&text)));
+            let _ = (parse_hour(&text), parse_quantiles(Some(&text)), parse_route(&text));
             let _ = (parse_hour_cursor(&text), parse_app_cursor(&text), Consistency::parse(Some(&text), Some(&text)));
         }
     }

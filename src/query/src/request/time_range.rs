@@ -6,8 +6,8 @@
 
 use crate::error::InvalidParameter;
 use crate::scan::PERIODS_MAX;
-use hourmark_model::domain::{EventTime, Hour, QuarterHour, Window, parse_duration};
-use hourmark_model::format::Periods;
+use hourmark_model::domain::{EventTime, Hour, Minute, Resolution, Window, parse_duration};
+use hourmark_model::format::Spans;
 use hourmark_model::zone::Zone;
 use jiff::civil::{Date, DateTime};
 use jiff::{Span, Timestamp, ToSpan as _};
@@ -46,6 +46,8 @@ pub struct TimeRange {
     ends_now: bool,
     /// Where the range ends that it is compared with, unless the two were asked to overlap.
     follows: EventTime,
+    /// Windows before this one are left out, because they are not fine enough.
+    first: Minute,
     zone: Zone,
     now: EventTime,
 }
@@ -53,7 +55,11 @@ pub struct TimeRange {
 /// The length of the points of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// 15 minutes. Requires a cluster that keeps 15-minute windows.
+    /// One minute. Requires a cluster that keeps minutes, as the next one does.
+    Minute,
+    /// Five minutes.
+    FiveMinutes,
+    /// 15 minutes. Requires a cluster that keeps minutes or 15-minute windows.
     Quarter,
     /// One UTC hour.
     Hour,
@@ -73,8 +79,9 @@ pub struct Cut {
     pub asked: Times,
     /// The time range that the result covers, in UTC.
     pub answered: Times,
-    /// The length of the windows. `hourmark settings --window 15m` enables 15-minute resolution for new data.
-    pub window: Window,
+    /// The length of the windows. Recent data has minutes; `hourmark settings --window 15m` keeps 15-minute windows for
+    /// as long as hours.
+    pub window: Resolution,
 }
 
 /// A time range.
@@ -88,8 +95,8 @@ pub struct Times {
     pub to: String,
 }
 
-impl From<&Range<QuarterHour>> for Times {
-    fn from(period: &Range<QuarterHour>) -> Times {
+impl From<&Range<Minute>> for Times {
+    fn from(period: &Range<Minute>) -> Times {
         Times { from: period.start.to_string(), to: period.end.to_string() }
     }
 }
@@ -102,8 +109,16 @@ impl TimeRange {
         let zone =
             parameters.tz.as_deref().map(str::parse).transpose().map_err(|why| InvalidParameter::new("tz", why))?;
         let zone = zone.unwrap_or_else(Zone::utc);
-        let mut range =
-            TimeRange { from: None, to: None, is_relative: false, ends_now: false, follows: EventTime(0), zone, now };
+        let mut range = TimeRange {
+            from: None,
+            to: None,
+            is_relative: false,
+            ends_now: false,
+            follows: EventTime(0),
+            first: Minute(0),
+            zone,
+            now,
+        };
         if let Some(last) = &parameters.last {
             if from.or(to).is_some() {
                 return Err(InvalidParameter::new("last", "cannot be combined with `from` or `to`"));
@@ -164,43 +179,55 @@ impl TimeRange {
     }
 
     /// The windows that answer it.
-    pub fn period(&self, window: Window) -> Range<QuarterHour> {
+    pub fn period(&self, window: Resolution) -> Range<Minute> {
         let (from, to) = self.ends();
         let start =
             if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
+        let start = start.max(self.first);
         start..window.ceil(to).max(start)
+    }
+
+    /// Returns the part of the range after `hour`; `None` if that has no windows, or if the range begins later already.
+    pub fn after(self, hour: Hour, window: Resolution) -> Option<TimeRange> {
+        let (first, period) = (Minute::all_of(hour).end, self.period(window));
+        (period.start < first && first < period.end).then_some(TimeRange { first, ..self })
+    }
+
+    /// Returns whether each end of the range that lies within an hour lies in `first` or later.
+    pub fn has_ends_from(&self, first: Hour) -> bool {
+        let period = self.period(Resolution::Minute);
+        [period.start, period.end].into_iter().all(|end| end.place() == 0 || end.hour() >= first)
     }
 
     /// The same in hours.
     pub fn hours(&self) -> Range<Hour> {
-        let period = self.period(Window::Hour);
+        let period = self.period(Resolution::Hour);
         period.start.hour()..period.end.hour()
     }
 
     /// The 24 hours up to its end, or up to now if that is earlier.
-    pub fn last_day(&self) -> Periods {
-        let end = Window::Hour.ceil(self.ends().1.min(self.now)).hour().0;
-        Periods(
-            (end.saturating_sub(24)..end)
-                .map(|hour| QuarterHour::of(Hour(hour))..QuarterHour::of(Hour(hour + 1)))
-                .collect(),
-        )
+    pub fn last_day(&self) -> Spans {
+        let end = Resolution::Hour.ceil(self.ends().1.min(self.now)).hour().0;
+        Spans((end.saturating_sub(24)..end).map(|hour| Minute::all_of(Hour(hour))).collect())
     }
 
-    /// What to say if [`TimeRange::period`] is another range. The rest of the running window is none: it has not happened.
-    pub fn cut(&self, window: Window) -> Option<Cut> {
+    /// What to say if [`TimeRange::period`] is another range. The rest of the running window is none: it has not happened. Nor
+    /// is the beginning of the first minute, or five minutes, of a range that is counted back from now: it is never whole.
+    pub fn cut(&self, window: Resolution) -> Option<Cut> {
         let ((from, to), period) = (self.ends(), self.period(window));
-        (period.start.start() != from || (period.end.start() != to && !self.ends_now)).then(|| self.as_cut(window))
+        let begins_now = self.is_relative && window <= Resolution::FiveMinutes && self.first == Minute(0);
+        ((period.start.start() != from && !begins_now) || (period.end.start() != to && !self.ends_now))
+            .then(|| self.as_cut(window))
     }
 
     /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
-    pub fn cut_with(&self, before: Option<&TimeRange>, window: Window) -> Option<Cut> {
+    pub fn cut_with(&self, before: Option<&TimeRange>, window: Resolution) -> Option<Cut> {
         self.cut(window).or_else(|| before?.cut(window))
     }
 
     /// Its periods, one for each step, and what to say if they are not quite these. Days, weeks (from Monday) and months are those of the
     /// time zone.
-    pub fn steps(&self, step: Step, window: Window) -> Result<(Periods, Option<Cut>), InvalidParameter> {
+    pub fn steps(&self, step: Step, window: Resolution) -> Result<(Spans, Option<Cut>), InvalidParameter> {
         let (whole, mut cut, mut periods) = (self.period(window), self.cut(window), Vec::new());
         let mut start = whole.start;
         while start < whole.end {
@@ -211,17 +238,17 @@ impl TimeRange {
                 return Err(InvalidParameter::new("step", why));
             }
             let border = self.next_border(start.start(), step).unwrap_or_else(EventTime::end);
-            let end = window.ceil(border).clamp(QuarterHour(start.0 + 1), whole.end);
+            let end = window.ceil(border).clamp(Minute(start.0 + 1), whole.end);
             if end.start() > border && cut.is_none() {
                 cut = Some(self.as_cut(window));
             }
             periods.push(start..end);
             start = end;
         }
-        Ok((Periods(periods), cut))
+        Ok((Spans(periods), cut))
     }
 
-    fn as_cut(&self, window: Window) -> Cut {
+    fn as_cut(&self, window: Resolution) -> Cut {
         let (from, to) = self.ends();
         Cut {
             asked: Times { from: from.to_string(), to: to.to_string() },
@@ -236,10 +263,13 @@ impl TimeRange {
     }
 
     fn next_border(&self, time: EventTime, step: Step) -> Option<EventTime> {
+        let after = |window: Resolution| Some(window.ceil(EventTime(time.0 + 1)).start());
         let day = self.date(time)?;
         let next = match step {
-            Step::Quarter => return Some(QuarterHour(QuarterHour::at(time).0 + 1).start()),
-            Step::Hour => return Some(time.hour().end()),
+            Step::Minute => return after(Resolution::Minute),
+            Step::FiveMinutes => return after(Resolution::FiveMinutes),
+            Step::Quarter => return after(Resolution::Quarter),
+            Step::Hour => return after(Resolution::Hour),
             Step::Day => day.tomorrow(),
             Step::Week => day.nth_weekday(1, jiff::civil::Weekday::Monday),
             Step::Month => day.last_of_month().tomorrow(),
@@ -278,19 +308,40 @@ impl TimeRange {
 }
 
 impl Step {
-    /// Reads the parameter `step` for a cluster with this window.
-    pub fn parse(text: &str, window: Window) -> Result<Step, InvalidParameter> {
-        match text {
-            "15m" if window == Window::Quarter => Ok(Step::Quarter),
-            "15m" => Err(InvalidParameter::new(
-                "step",
-                "15-minute resolution is not enabled: enable it with `hourmark settings --window 15m`",
-            )),
-            "hour" => Ok(Step::Hour),
-            "day" => Ok(Step::Day),
-            "week" => Ok(Step::Week),
-            "month" => Ok(Step::Month),
-            _ => Err(InvalidParameter::new("step", format!("must be 15m, hour, day, week or month, not {text:?}"))),
+    /// Reads the parameter `step` for a cluster with this window, which keeps minutes from an hour on, or none.
+    pub fn parse(text: &str, window: Window, minutes_from: Option<Hour>) -> Result<Step, InvalidParameter> {
+        let step = match text {
+            "1m" => Step::Minute,
+            "5m" => Step::FiveMinutes,
+            "15m" => Step::Quarter,
+            "hour" => Step::Hour,
+            "day" => Step::Day,
+            "week" => Step::Week,
+            "month" => Step::Month,
+            _ => {
+                let steps = "1m, 5m, 15m, hour, day, week or month";
+                return Err(InvalidParameter::new("step", format!("must be {steps}, not {text:?}")));
+            }
+        };
+        let reason = match step.resolution_of_minutes(window).filter(|_| minutes_from.is_none()) {
+            None => return Ok(step),
+            Some(Resolution::Quarter) => {
+                "15-minute resolution is not enabled: enable it with `hourmark settings --window 15m`"
+            }
+            Some(_) => {
+                "minutes are not enabled: upgrade all nodes, and enable them with `hourmark settings --minute-retention 8d`"
+            }
+        };
+        Err(InvalidParameter::new("step", reason))
+    }
+
+    /// Returns its length if a cluster with this window can only build it from minutes.
+    pub fn resolution_of_minutes(self, window: Window) -> Option<Resolution> {
+        match self {
+            Step::Minute => Some(Resolution::Minute),
+            Step::FiveMinutes => Some(Resolution::FiveMinutes),
+            Step::Quarter if window == Window::Hour => Some(Resolution::Quarter),
+            _ => None,
         }
     }
 }

@@ -5,13 +5,14 @@ use crate::cache::responses::{SerializedResponse, write_json};
 use crate::request::hour_cursor;
 use crate::request::time_range::Cut;
 use crate::state::HourRow;
-use hourmark_model::domain::{AppId, Hour, Quantile, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, OutcomeKind, Quantile, SketchConfig};
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// The beginning of a serialized [`HoursResponse`](super::HoursResponse).
 pub struct HoursWriter {
     app: AppId,
     quantiles: Vec<Quantile>,
+    outcome: Option<OutcomeKind>,
     cut: Option<Cut>,
     sketch: SketchConfig,
     body: Vec<u8>,
@@ -24,19 +25,31 @@ impl HoursWriter {
     /// Begins a page.
     pub fn new(app: &AppId, quantiles: Vec<Quantile>, cut: Option<Cut>, sketch: &SketchConfig) -> HoursWriter {
         let (app, sketch, hasher) = (app.clone(), sketch.clone(), Xxh3Default::new());
-        let mut page = HoursWriter { app, quantiles, cut, sketch, body: Vec::new(), hasher, hashed_bytes: 0 };
+        let mut page =
+            HoursWriter { app, quantiles, outcome: None, cut, sketch, body: Vec::new(), hasher, hashed_bytes: 0 };
         page.body.extend_from_slice(br#"{"app_id":"#);
         write_json(&mut page.body, page.app.as_str());
         page.body.extend_from_slice(br#","hours":["#);
         page
     }
 
-    /// Appends an hour, which must be later than those before.
+    /// Returns a page that reports only the successes or only the failures of each hour; with `None`, all its events.
+    pub fn with_outcome(self, outcome: Option<OutcomeKind>) -> HoursWriter {
+        HoursWriter { outcome, ..self }
+    }
+
+    /// Returns the outcome that the page is limited to.
+    pub fn outcome(&self) -> Option<OutcomeKind> {
+        self.outcome
+    }
+
+    /// Appends an hour, which must be later than those before and have events with the page's outcome.
     pub fn add(&mut self, row: &HourRow) {
         if self.body.ends_with(b"}") {
             self.body.push(b',');
         }
-        let rollup = &row.stored.rollup;
+        let only = self.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
+        let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
         let answer = HourResponse::new(&self.app, row.hour, row.version, rollup, &self.quantiles, &self.sketch);
         write_json(&mut self.body, &answer);
         self.hash();

@@ -79,12 +79,17 @@ pub struct SummaryResponse {
     /// The end of the last window in the range, in UTC.
     #[schema(format = DateTime, example = "2026-11-23T00:00:00Z")]
     pub to: String,
-    /// The number of hours in the range that have events.
+    /// The number of hours in the range in which the app has events, regardless of `route` and `outcome`.
     #[schema(example = 24)]
     pub hours: u64,
     /// The statistics of the range.
     #[serde(flatten)]
     pub measured: Measured,
+    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
+    /// Present if the query has `route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub overflowed: Option<bool>,
     /// Present if the query has `compare` and the earlier range has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -185,7 +190,8 @@ mod tests {
             r#"{"app_id":"checkout","hour":"2026-11-22T20:00:00Z","state":"amended","revision":7,"count":4,"late":1,"#
                 .to_owned()
                 + r#""average_ms":207.0,"min_ms":0.9,"max_ms":812.003,"median_ms":7.5485,"sum_ms":828.0,"#
-                + r#""quantiles":[{"q":1.0,"value_ms":812.003,"low_ms":812.003,"high_ms":812.003}],"relative_accuracy":0.01}"#
+                + r#""quantiles":[{"q":1.0,"value_ms":812.003,"low_ms":812.003,"high_ms":812.003}],"relative_accuracy":0.01,"#
+                + r#""error_count":null,"error_rate":null,"outcome_count":null,"statuses":null}"#
         );
     }
 }

@@ -3,12 +3,13 @@
 use super::milliseconds::Milliseconds;
 use hourmark_model::domain::{Quantile, ResponseTime, Rollup, SketchConfig};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The statistics of a rollup. Response times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub struct Numbers {
-    /// The exact number of events.
+    /// The exact number of events. A sampled event counts as many times as its weight.
     #[schema(example = 1234)]
     pub count: u64,
     /// The exact number of events that arrived after their hour was sealed.
@@ -33,6 +34,27 @@ pub struct Numbers {
     /// The maximum relative error of a quantile. Quantiles of up to 64 events are exact.
     #[schema(example = 0.01)]
     pub relative_accuracy: f64,
+    /// The exact number of events that failed, or null if no event has an outcome.
+    #[schema(example = 3)]
+    pub error_count: Option<u64>,
+    /// `error_count` divided by `outcome_count`, or null if no event has an outcome.
+    #[schema(example = 0.0025)]
+    pub error_rate: Option<f64>,
+    /// The number of events that have an outcome, which means a `status` or an `error` field. Null if there are none.
+    #[schema(example = 1200)]
+    pub outcome_count: Option<u64>,
+    /// The number of events with each status, or null if no event has an outcome.
+    #[schema(value_type = Option<BTreeMap<String, u64>>)]
+    pub statuses: Option<BTreeMap<u16, u64>>,
+    /// Present and true if sampling weights have contributed. All statistics are then estimates, and the bounds do not
+    /// cover the sampling error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub estimated: Option<bool>,
+    /// The number of events that were received, regardless of their weights. Present only with `estimated`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sample_count: Option<u64>,
 }
 
 /// A quantile: the value at the zero-based rank `q * (count - 1)` in sorted order, interpolated between the adjacent
@@ -73,6 +95,7 @@ impl Numbers {
             high_ms: written(estimate.high_ms, estimate.exact),
         });
         let (sum_ns, count) = (rollup.sum_ns(), u128::from(rollup.count()));
+        let error_count = rollup.error_count();
         Numbers {
             count: rollup.count(),
             late: rollup.late(),
@@ -86,6 +109,23 @@ impl Numbers {
             sum_ms: Milliseconds::Exact(sum_ns),
             quantiles: quantiles.collect(),
             relative_accuracy: sketch.relative_accuracy(),
+            error_count,
+            error_rate: rollup.error_rate(),
+            outcome_count: error_count.map(|_| rollup.outcome_count()),
+            statuses: error_count.map(|_| count_by_status(rollup)),
+            estimated: rollup.is_estimated().then_some(true),
+            sample_count: rollup.is_estimated().then(|| rollup.events()),
         }
     }
+}
+
+/// A rollup lists the successes and the failures of a status separately.
+fn count_by_status(rollup: &Rollup) -> BTreeMap<u16, u64> {
+    let mut counts = BTreeMap::new();
+    for (outcome, count) in rollup.statuses() {
+        if let Some(status) = outcome.status() {
+            *counts.entry(status).or_insert(0) += *count;
+        }
+    }
+    counts
 }

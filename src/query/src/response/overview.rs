@@ -6,17 +6,38 @@ use crate::request::time_range::{Cut, Times};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The top apps of a ranking, and the total of all selected apps.
+/// The top apps or routes of a ranking, and the total of all selected apps.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = TopAnswer)]
 pub struct TopResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
     pub times: Times,
-    /// The number of apps that were ranked.
+    /// The number of apps that were ranked. It is 0 with `group_by=route`.
     pub app_count: u64,
-    /// The top apps, in ranking order.
+    /// The top apps, in ranking order. Empty with `group_by=route`.
     pub apps: Vec<TopApp>,
+    /// The app whose routes were ranked. Present if the query has `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub app_id: Option<String>,
+    /// The number of routes that were ranked. Present if the query has `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub route_count: Option<u64>,
+    /// The top routes, in ranking order. Present if the query has `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub routes: Option<Vec<TopRoute>>,
+    /// The number of events in `total` that have no route. Present if the query has `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub count_without_route: Option<u64>,
+    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
+    /// Present if the query has `route` or `group_by=route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub overflowed: Option<bool>,
     /// The merged statistics of all selected apps, including those below `count_min`. Absent if no app has events.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -29,7 +50,7 @@ pub struct TopResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub compared: Option<Times>,
-    /// The time range that each app's `curve` covers, in UTC. Present if the query has `curve`.
+    /// The time range that each `curve` covers, in UTC. Present if the query has `curve`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub curves: Option<Times>,
@@ -62,6 +83,25 @@ pub struct TopApp {
     pub curve: Option<Vec<Option<f64>>>,
 }
 
+/// The statistics of one route in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub struct TopRoute {
+    /// The route's name.
+    #[schema(example = "GET /cart/{id}")]
+    pub route: String,
+    /// The route's statistics.
+    #[serde(flatten)]
+    pub measured: Measured,
+    /// Present if the query has `compare` and the earlier range has events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub change: Option<Comparison>,
+    /// The statistic that the `curve` parameter selected, for each of 24 hours. An hour without events is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub curve: Option<Vec<Option<f64>>>,
+}
+
 /// A time series of one app, or of several apps merged.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 #[schema(as = SeriesAnswer)]
@@ -71,6 +111,11 @@ pub struct SeriesResponse {
     pub times: Times,
     /// One point for each step that has events, oldest first.
     pub points: Vec<Point>,
+    /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
+    /// Present if the query has `route`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub overflowed: Option<bool>,
     /// Present if the time range was rounded to whole windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -1,28 +1,39 @@
 //! What is kept of the pages of a scan. A leader keeps it of each page, so that little is sent, and the node that was asked of all. Pure.
 
 use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
-use hourmark_model::format::{AppRollups, Scanned, add_to};
+use hourmark_model::format::{RouteFilter, SeriesPage, SeriesRollups, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// What a question wants of a scan.
+/// What a query wants of a scan. Feature levels 3 and 4 rank only by a [`Statistic`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Reduction {
-    /// Each app, and no totals.
+pub enum Reduction<By = Criterion> {
+    /// Each series, and no totals.
     Apps,
     /// All apps merged.
     Totals,
-    /// The totals, and the first apps in an order.
-    TopK(Ranking),
+    /// The totals, and the first apps in an order. With [`RouteFilter::Each`], routes take the place of the apps.
+    TopK(Ranking<By>),
+}
+
+/// A number that series can be ranked by.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Criterion {
+    /// A statistic of the response times, or their count.
+    Latency(Statistic),
+    /// The fraction of failures among the events with a known outcome.
+    ErrorRate,
+    /// The number of failures.
+    ErrorCount,
 }
 
 /// An order of the apps that have events in a period. Equal ones go by their names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Ranking {
+pub struct Ranking<By = Criterion> {
     /// The place of the period.
     pub period: usize,
-    /// What they are ordered by; `None` for their names.
-    pub figure: Option<Statistic>,
+    /// What they are ordered by; `None` for their names. Apps without this number come last.
+    pub figure: Option<By>,
     /// Whether by the ratio of the figure to that of the first period. Apps without such a ratio come last.
     pub is_change: bool,
     /// Whether the smallest comes first.
@@ -37,34 +48,45 @@ pub struct Ranking {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Accumulator {
     /// In the order of the ranking, if there is one.
-    pub apps: Vec<AppRollups>,
-    /// How many apps there were to keep.
-    pub app_count: u64,
-    /// All apps merged, as in [`AppRollups::rollups`].
+    pub series: Vec<SeriesRollups>,
+    /// How many series there were to keep.
+    pub series_count: u64,
+    /// All apps merged, as in [`SeriesRollups::rollups`].
     pub totals: Vec<(usize, Rollup)>,
+    /// In a ranking of routes, the count of all routes in its period. The rest of the total has no route.
+    pub route_events: u64,
+    /// See [`SeriesPage::has_overflow`].
+    pub has_overflow: bool,
 }
 
 impl Accumulator {
     /// What to keep of a page.
-    pub fn of(Scanned { mut apps, .. }: Scanned, keep: &Reduction, sketch: &SketchConfig) -> Accumulator {
-        let mut totals = Vec::new();
+    pub fn of(page: SeriesPage, routes: &RouteFilter, keep: &Reduction, sketch: &SketchConfig) -> Accumulator {
+        let (mut series, mut totals, mut route_events) = (page.series, Vec::new(), 0);
         if *keep != Reduction::Apps {
-            apps.iter()
-                .flat_map(|app| &app.rollups)
-                .for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
+            let apps = series.iter().filter(|series| series.route.is_none());
+            apps.flat_map(|app| &app.rollups).for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
         }
         if let Reduction::TopK(ranking) = keep {
-            apps.retain(|app| app.of(ranking.period).is_some_and(|rollup| rollup.count() >= ranking.count_min));
+            let count = |series: &SeriesRollups| series.of(ranking.period).map_or(0, Rollup::count);
+            if *routes == RouteFilter::Each {
+                series.retain(|series| series.route.is_some());
+                route_events = series.iter().map(count).sum();
+            }
+            series.retain(|series| count(series) >= ranking.count_min.max(1));
         }
-        Accumulator { app_count: apps.len() as u64, apps: keep.of(apps, sketch), totals }
+        let (series_count, has_overflow) = (series.len() as u64, page.has_overflow);
+        Accumulator { series: keep.of(series, sketch), series_count, totals, route_events, has_overflow }
     }
 
-    /// Adds what was kept of other apps.
+    /// Adds what was kept of other series.
     pub fn add(&mut self, other: Accumulator, keep: &Reduction, sketch: &SketchConfig) {
         other.totals.iter().for_each(|(place, rollup)| add_to(&mut self.totals, *place, rollup, sketch));
-        self.app_count += other.app_count;
-        self.apps.extend(other.apps);
-        self.apps = keep.of(std::mem::take(&mut self.apps), sketch);
+        self.series_count += other.series_count;
+        self.route_events += other.route_events;
+        self.has_overflow |= other.has_overflow;
+        self.series.extend(other.series);
+        self.series = keep.of(std::mem::take(&mut self.series), sketch);
     }
 
     /// The total of the period at `place`, if that has events.
@@ -73,8 +95,36 @@ impl Accumulator {
     }
 }
 
+impl Criterion {
+    /// Returns its value in a rollup that is not empty; `None` if it needs outcomes, and no event has one.
+    pub fn of(self, rollup: &Rollup, sketch: &SketchConfig) -> Option<f64> {
+        match self {
+            Criterion::Latency(statistic) => Some(statistic.of(rollup, sketch).value),
+            Criterion::ErrorRate => rollup.error_rate(),
+            Criterion::ErrorCount => rollup.error_count().map(|errors| errors as f64),
+        }
+    }
+}
+
+impl<By> Reduction<By> {
+    /// Converts what it ranks by; `None` if `convert` fails.
+    pub fn map<Other>(self, convert: impl FnOnce(By) -> Option<Other>) -> Option<Reduction<Other>> {
+        Some(match self {
+            Reduction::Apps => Reduction::Apps,
+            Reduction::Totals => Reduction::Totals,
+            Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max }) => {
+                let figure = match figure {
+                    Some(figure) => Some(convert(figure)?),
+                    None => None,
+                };
+                Reduction::TopK(Ranking { period, figure, is_change, is_ascending, count_min, apps_max })
+            }
+        })
+    }
+}
+
 impl Reduction {
-    fn of(&self, apps: Vec<AppRollups>, sketch: &SketchConfig) -> Vec<AppRollups> {
+    fn of(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         match self {
             Reduction::Apps => apps,
             Reduction::Totals => Vec::new(),
@@ -84,11 +134,11 @@ impl Reduction {
 }
 
 impl Ranking {
-    fn first(&self, apps: Vec<AppRollups>, sketch: &SketchConfig) -> Vec<AppRollups> {
+    fn first(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
         let mut scored: Vec<_> = apps.into_iter().map(|app| (self.score(&app, sketch), app)).collect();
         let directed = |order: Ordering| if self.is_ascending { order } else { order.reverse() };
-        let order = |(score, one): &(Option<f64>, AppRollups), (others, other): &(Option<f64>, AppRollups)| {
-            let by_name = || one.app.cmp(&other.app);
+        let order = |(score, one): &(Option<f64>, SeriesRollups), (others, other): &(Option<f64>, SeriesRollups)| {
+            let by_name = || one.name().cmp(&other.name());
             match (score, others) {
                 _ if self.figure.is_none() => directed(by_name()),
                 (Some(score), Some(others)) => directed(score.total_cmp(others)).then_with(by_name),
@@ -103,8 +153,8 @@ impl Ranking {
         scored.into_iter().map(|(_, app)| app).collect()
     }
 
-    fn score(&self, app: &AppRollups, sketch: &SketchConfig) -> Option<f64> {
-        let value = |place| Some(self.figure?.of(app.of(place)?, sketch).value);
+    fn score(&self, app: &SeriesRollups, sketch: &SketchConfig) -> Option<f64> {
+        let value = |place| self.figure?.of(app.of(place)?, sketch);
         let now = value(self.period)?;
         if self.is_change { Some(now / value(0)?).filter(|ratio| !ratio.is_nan()) } else { Some(now) }
     }

@@ -6,11 +6,13 @@
 pub mod accumulator;
 mod app_lists;
 mod pages;
+mod resolutions;
 mod scrape;
 
 use accumulator::Reduction;
 use hourmark_auth::Scope;
-use hourmark_model::format::{AppFilter, Periods};
+use hourmark_model::domain::{OutcomeKind, Route};
+use hourmark_model::format::{AppFilter, RouteFilter, Spans};
 
 /// The most periods of a scan. An answer between nodes has all of them for at least one app.
 pub const PERIODS_MAX: usize = 2500;
@@ -20,10 +22,35 @@ pub const PERIODS_MAX: usize = 2500;
 pub struct Scan {
     /// The apps. None fits two of the filters.
     pub apps: Vec<AppFilter>,
+    /// Their series.
+    pub routes: RouteFilter,
+    /// Only the successes or only the failures; `None` for all events.
+    pub outcome: Option<OutcomeKind>,
     /// At most [`PERIODS_MAX`].
-    pub periods: Periods,
+    pub periods: Spans,
     /// What is wanted of them.
     pub keep: Reduction,
+}
+
+/// Which events of an app a query is about.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EventFilter {
+    /// Only those of this route.
+    pub route: Option<Route>,
+    /// Only the successes or only the failures.
+    pub outcome: Option<OutcomeKind>,
+}
+
+impl Scan {
+    /// Returns a scan of all events of these apps, each as a whole.
+    pub fn new(apps: Vec<AppFilter>, periods: Spans, keep: Reduction) -> Scan {
+        Scan { apps, routes: RouteFilter::Merged, outcome: None, periods, keep }
+    }
+
+    /// Returns the same scan of only some events.
+    pub fn filtered(self, filter: &EventFilter) -> Scan {
+        Scan { routes: filter.route.clone().map_or(self.routes, RouteFilter::One), outcome: filter.outcome, ..self }
+    }
 }
 
 /// The filters for the apps of a key (`None`: all) whose names begin with `prefix` and have `part` in them.

@@ -1,18 +1,19 @@
 //! Runs a [`Scan`]: reads its pages from the partitions, and merges them.
 
-use super::Scan;
-use super::accumulator::{Accumulator, Reduction};
+use super::accumulator::{Accumulator, Criterion, Reduction};
+use super::{EventFilter, Scan};
 use crate::error::Error;
 use crate::execute::{Query, mismatch};
 use crate::read::led_partitions::Summary;
-use crate::read::message::{LeaderRequest, LeaderResponse, ScanResponse};
+use crate::read::message::{LeaderRequest, LeaderResponse};
+use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, QuarterHour, Window, slot_of};
-use hourmark_model::format::{AppFilter, Periods, ScanSelection};
+use hourmark_model::domain::{AppId, Minute, slot_of};
+use hourmark_model::format::{AppFilter, Cursor, ScanSelection, SeriesSelection, Spans};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -68,16 +69,13 @@ impl Query {
     /// Like [`Query::pages`], with so many under way at a time.
     pub async fn pages_at_once(
         &self,
-        Scan { apps, periods, keep }: Scan,
+        Scan { apps, routes, outcome, periods, keep }: Scan,
         consistency: &Consistency,
         at_once: usize,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
-            return Err(Error::Unavailable(
-                "some nodes are too old for this query: run `hourmark status` to find them, and upgrade them"
-                    .to_owned(),
-            ));
+            return Err(old_nodes());
         }
         let parts = apps.into_iter().flat_map(|apps| {
             let partitions =
@@ -91,12 +89,13 @@ impl Query {
         self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
         let query = self.clone();
         let of_parts = stream::iter(parts).map(move |(partition, apps)| {
-            let first = ScanSelection { apps, after: None, periods: periods.clone(), reads_max: PAGE_READS };
+            let (routes, periods) = (routes.clone(), periods.clone());
+            let first = SeriesSelection { apps, routes, outcome, after: None, periods, reads_max: PAGE_READS };
             let pages =
                 stream::try_unfold((query.clone(), keep.clone(), Some(first)), move |(query, keep, next)| async move {
                     let Some(selection) = next else { return Ok(None) };
                     let (page, through) = query.read_page(partition, &selection, &keep, is_local).await?;
-                    let next = through.map(|through| ScanSelection { after: Some(through), ..selection });
+                    let next = through.map(|through| SeriesSelection { after: Some(through), ..selection });
                     Ok(Some((page, (query, keep, next))))
                 });
             pages.boxed()
@@ -106,62 +105,90 @@ impl Query {
 
     /// Merges an app's events in a period that may begin and end within an hour. Also returns whether the app has any events.
     ///
-    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
-    /// feature level 3.
+    /// The summary counts the hours in which the app has events, whether they pass the filter or not. It has no hours if none do.
     pub async fn summary(
         &self,
         app: &AppId,
-        period: Range<QuarterHour>,
+        period: Range<Minute>,
+        filter: &EventFilter,
+        consistency: &Consistency,
+    ) -> Result<(Summary, bool, Option<AsOf>), Error> {
+        let (mut summary, is_known, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
+        if filter.route.is_some() && summary.hours > 0 {
+            let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
+            let (mut found, _) = Box::pin(self.run_scan(scan, consistency)).await?;
+            summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
+            summary.has_overflow = found.has_overflow;
+        } else if let Some(kind) = filter.outcome {
+            summary.rollup = summary.rollup.only(kind).unwrap_or_default();
+        }
+        if summary.rollup.count() == 0 {
+            summary.hours = 0;
+        }
+        Ok((summary, is_known, as_of))
+    }
+
+    /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists, and it needs
+    /// feature level 3.
+    async fn summary_of_app(
+        &self,
+        app: &AppId,
+        period: Range<Minute>,
         consistency: &Consistency,
     ) -> Result<(Summary, bool, Option<AsOf>), Error> {
         let first = period.start.next_hour();
         let hours = first..period.end.hour().max(first);
-        let head = period.start..QuarterHour::of(hours.start).min(period.end);
-        let ends = [head, QuarterHour::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
-        let periods = Periods(ends.collect());
+        let head = period.start..Minute::of(hours.start).min(period.end);
+        let ends = [head, Minute::of(hours.end)..period.end].into_iter().filter(|end| !end.is_empty());
+        let periods = Spans(ends.collect());
         let (mut summary, is_known, as_of) = self.summary_of_hours(app, hours, consistency).await?;
         if !periods.0.is_empty() {
-            let scan = Scan { apps: vec![AppFilter::named(app)], periods, keep: Reduction::Totals };
+            let scan = Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals);
             let (ends, _) = Box::pin(self.run_scan(scan, consistency)).await?;
             ends.totals.iter().for_each(|(_, rollup)| summary.add(1, rollup, &self.settings().sketch));
         }
         Ok((summary, is_known, as_of))
     }
 
-    /// Asks in the cluster's window, and once more in whole hours if the range begins or ends in an hour that has no quarters.
-    pub async fn in_windows<T, F: Future<Output = Result<T, Error>>>(
-        &self,
-        ask: impl Fn(Window) -> F,
-    ) -> Result<T, Error> {
-        match ask(self.conditions().window()).await {
-            Err(Error::Undivided) => ask(Window::Hour).await,
-            answer => answer,
-        }
-    }
-
-    /// A page, and the name after which the next one begins.
+    /// Returns a page, and where the next one begins.
     async fn read_page(
         &self,
         partition: PartitionId,
-        selection: &ScanSelection,
+        selection: &SeriesSelection,
         keep: &Reduction,
         is_local: bool,
-    ) -> Result<(Page, Option<AppId>), Error> {
-        let (page, through, is_undivided) = if is_local {
+    ) -> Result<(Page, Option<Cursor>), Error> {
+        if is_local {
             let stored = self.stored().scan(partition, selection).await?;
-            let (through, is_undivided) = (stored.scanned.through.clone(), stored.scanned.is_undivided);
-            let (keep, sketch) = (keep.clone(), self.settings().sketch.clone());
-            let gathered = self.compute(move || Accumulator::of(stored.scanned, &keep, &sketch)).await;
-            ((gathered, Some(AsOf::new(partition, &stored.at))), through, is_undivided)
-        } else {
-            let question = LeaderRequest::Scan(selection.clone(), keep.clone());
-            let answer = self.call_leader(partition, question, Instant::now() + self.settings().read_timeout).await?;
-            let LeaderResponse::Scan(ScanResponse { kept, through, is_undivided }) = answer else {
-                return Err(mismatch(&answer));
-            };
-            let decoded = self.compute(move || kept.decode()).await;
-            ((decoded.map_err(|error| Error::Failed(error.to_string()))?, None), through, is_undivided)
+            stored.page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
+            let through = stored.page.through.clone();
+            let (routes, keep, sketch) = (selection.routes.clone(), keep.clone(), self.settings().sketch.clone());
+            let kept = self.compute(move || Accumulator::of(stored.page, &routes, &keep, &sketch)).await;
+            return Ok(((kept, Some(AsOf::new(partition, &stored.at))), through));
+        }
+        let request = self.scan_request(selection, keep).ok_or_else(old_nodes)?;
+        let page = match self.call_leader(partition, request, Instant::now() + self.settings().read_timeout).await? {
+            LeaderResponse::Series(page) => page,
+            LeaderResponse::Scan(page) => SeriesResponse::from(page),
+            other => return Err(mismatch(&other)),
         };
-        if is_undivided { Err(Error::Undivided) } else { Ok((page, through)) }
+        page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
+        let through = page.through.clone();
+        let kept = self.compute(move || page.decode()).await.map_err(|error| Error::Failed(error.to_string()))?;
+        Ok(((kept, None), through))
     }
+
+    /// Returns the request that all nodes understand; `None` if there is none.
+    fn scan_request(&self, selection: &SeriesSelection, keep: &Reduction) -> Option<LeaderRequest> {
+        if self.conditions().has_breakdowns() {
+            return Some(LeaderRequest::Series(selection.clone(), keep.clone()));
+        }
+        let keep = keep.clone().map(|by| if let Criterion::Latency(statistic) = by { Some(statistic) } else { None });
+        Some(LeaderRequest::Scan(ScanSelection::of(selection)?, keep?))
+    }
+}
+
+fn old_nodes() -> Error {
+    let advice = "run `hourmark status` to find them, and upgrade them";
+    Error::Unavailable(format!("some nodes are too old for this query: {advice}"))
 }

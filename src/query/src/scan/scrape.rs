@@ -3,10 +3,10 @@
 use crate::execute::Query;
 use crate::promql::exposition;
 use crate::request::Consistency;
-use crate::scan::accumulator::{Ranking, Reduction};
+use crate::scan::accumulator::{Criterion, Ranking, Reduction};
 use crate::scan::{Scan, filters};
-use hourmark_model::domain::{EventTime, Statistic, Window};
-use hourmark_model::format::Periods;
+use hourmark_model::domain::{EventTime, Resolution, Statistic};
+use hourmark_model::format::Spans;
 use std::time::Duration;
 
 /// Longer than an election, and well within the 10 s after which Prometheus would give up the node's own metrics as well.
@@ -19,25 +19,25 @@ impl Query {
         // All scrapes together count as one API key, under a name that no key can have.
         let query = self.for_request(Some("/metrics"));
         let now = self.conditions().now();
-        let busiest = |window: Window| {
+        let busiest = |window: Resolution| {
             let running = window.floor(now)..window.ceil(EventTime(now.0 + 1));
-            let figure = Some(Statistic::Count);
+            let figure = Some(Criterion::Latency(Statistic::Count));
             let ranking = Ranking { period: 0, figure, is_change: false, is_ascending: false, count_min: 1, apps_max };
-            let (apps, periods) = (filters(None, prefix, ""), Periods(vec![running]));
-            query.run_scan(Scan { apps, periods, keep: Reduction::TopK(ranking) }, &Consistency::Linearizable)
+            let (apps, periods) = (filters(None, prefix, ""), Spans(vec![running]));
+            query.run_scan(Scan::new(apps, periods, Reduction::TopK(ranking)), &Consistency::Linearizable)
         };
         let gauge = |name, help, value| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n");
         let up = |value| gauge("hourmark_apps_up", "1 if the statistics of apps could be read, otherwise 0.", value);
         let Ok(Ok((found, _))) = tokio::time::timeout(SCRAPE_TIMEOUT, self.in_windows(busiest)).await else {
             return up(0);
         };
-        let left_out = found.app_count - found.apps.len() as u64;
+        let left_out = found.series_count - found.series.len() as u64;
         let left_out = gauge(
             "hourmark_apps_left_out",
             "Number of apps that have events in the window but are omitted from this scrape.",
             left_out,
         );
         let sketch = self.settings().sketch.clone();
-        up(1) + &left_out + &query.compute(move || exposition(&found.apps, &sketch)).await
+        up(1) + &left_out + &query.compute(move || exposition(&found.series, &sketch)).await
     }
 }

@@ -3,6 +3,7 @@
 use crate::cells::record::{APP, CLOCK, Cells, TIME};
 use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
+use crate::optional::{Optional, OptionalField};
 use crate::{Field, Reason, syntax};
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
@@ -18,16 +19,24 @@ const PATH_BYTES_MAX: usize = 256;
 #[derive(Debug, Clone)]
 pub struct Objects {
     paths: [Option<String>; 5],
+    pub weight_field: Option<String>,
 }
 
 impl Objects {
     pub fn new(columns: &[Column], choice: &Choice) -> Objects {
-        Objects { paths: choice.columns.map(|column| column.map(|column| columns[column].name.clone())) }
+        let paths = choice.columns.map(|column| column.map(|column| columns[column].name.clone()));
+        Objects { paths, weight_field: None }
     }
 
-    /// The cells of a line.
-    pub fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Cells<'a>, RowError> {
-        let mut found = Found::default();
+    /// The cells of a line. Sets its `optional` fields.
+    pub fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Cells<'a>, RowError> {
+        let weight_field = self.weight_field.as_deref();
+        let mut found = Found { cells: Default::default(), repeated: None, weight_field, optional };
         let paths = self.paths.each_ref().map(Option::as_deref);
         if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, 1, &mut found)) {
             let Some(place) = found.repeated else { return Ok(found.cells.map(Option::unwrap_or_default)) };
@@ -51,16 +60,21 @@ impl Objects {
     }
 }
 
-#[derive(Default)]
-struct Found<'a> {
+struct Found<'a, 'f> {
     cells: [Option<Cow<'a, [u8]>>; 5],
     repeated: Option<usize>,
+    weight_field: Option<&'f str>,
+    optional: &'f mut Optional<'a>,
 }
 
 /// Looks for paths in an object; false if it is none.
-fn find<'a>(object: &'a str, paths: [Option<&str>; 5], depth: usize, found: &mut Found<'a>) -> bool {
+fn find<'a>(object: &'a str, paths: [Option<&str>; 5], depth: usize, found: &mut Found<'a, '_>) -> bool {
     entries(object, &mut |name, value| {
         let rests = paths.map(|path| path?.strip_prefix(name));
+        // A field that is the app, for example, is not also the route.
+        if depth == 1 && !rests.contains(&Some("")) {
+            read_optional(name, value, found.weight_field, found.optional);
+        }
         for place in (0..rests.len()).filter(|place| rests[*place] == Some("")) {
             let cell = match scalar(value) {
                 Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
@@ -75,6 +89,24 @@ fn find<'a>(object: &'a str, paths: [Option<&str>; 5], depth: usize, found: &mut
             find(value, within, depth + 1, found);
         }
     })
+}
+
+/// Reads a top-level field of an object, if it is an optional field or contains the weight.
+pub fn read_optional<'a>(name: &str, value: &'a str, weight_field: Option<&str>, optional: &mut Optional<'a>) {
+    match (OptionalField::named(name.as_bytes(), weight_field), weight_field) {
+        (Some(field), _) => optional.set_json(field, value),
+        (None, Some(path)) => read_nested_weight(name, value, path, 1, optional),
+        (None, None) => {}
+    }
+}
+
+fn read_nested_weight<'a>(name: &str, value: &'a str, path: &str, depth: usize, optional: &mut Optional<'a>) {
+    let Some(rest) = path.strip_prefix(name) else { return };
+    if rest.is_empty() {
+        optional.set_json(OptionalField::Weight, value);
+    } else if let Some(within) = rest.strip_prefix('.').filter(|_| depth < DEPTH_MAX) {
+        entries(value, &mut |name, value| read_nested_weight(name, value, within, depth + 1, optional));
+    }
 }
 
 /// The text of a string, a number as it is written, nothing for all else.

@@ -10,6 +10,7 @@ use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
 use crate::mapping::Mapping;
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::optional::{Optional, OptionalField};
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
@@ -32,6 +33,9 @@ const W3C_HEADER: &[u8] = b"#Fields:";
 /// The columns that JMeter writes first, also when it is told to write no header.
 const JMETER_COLUMNS: [&str; 3] = ["timeStamp", "elapsed", "label"];
 
+/// The number of [`Cells`]. The places of the optional fields follow theirs.
+const CELLS: usize = 5;
+
 /// The form of a table.
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -43,7 +47,7 @@ pub struct Table {
     pub is_w3c: bool,
     names: Vec<String>,
     /// For each column up to the last one that is used, the places of the cells that it fills, a bit for each.
-    places: Vec<u8>,
+    places: Vec<u16>,
     /// `top` without trailing whitespace, and `names`, as sets. Bad rows are looked up in both, at a cost that must not grow with the
     /// header.
     top_set: BTreeSet<Vec<u8>>,
@@ -113,27 +117,36 @@ fn quoted(text: &[u8], separator: u8) -> Result<Option<(Cell<'_>, usize)>, Unclo
 }
 
 impl Table {
-    /// The cells of a row; `None` for one that has nothing but separators.
+    /// The cells of a row; `None` for one that has nothing but separators. Sets its `optional` fields.
     #[inline]
-    pub fn cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
-        match self.plain_cells(line) {
+    pub fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
+        match self.plain_cells(line, optional) {
             Some([app, time, clock, value, kind]) => {
                 Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
             }
-            None => self.any_cells(line, detail),
+            None => self.any_cells(line, detail, optional),
         }
     }
 
     /// The cells of a row of the table's width that has a time and no cell in quotes. `None` leaves a row to [`Table::any_cells`].
     #[inline]
-    fn plain_cells<'a>(&self, line: &'a [u8]) -> Option<[&'a [u8]; 5]> {
+    fn plain_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; 5]> {
         let (mut cells, mut rest) = ([&line[..0]; 5], Some(line));
         for column in 0..self.width {
             let text = rest.filter(|text| !matches!(text, [b'"' | b' ', ..]))?;
             let end = plain_length(text, self.separator);
             let mut places = self.places.get(column).copied().unwrap_or(0);
             while places != 0 {
-                cells[places.trailing_zeros() as usize] = text[..end].trim_ascii();
+                let cell = text[..end].trim_ascii();
+                match places.trailing_zeros() as usize {
+                    place @ ..CELLS => cells[place] = cell,
+                    place => optional.set_cell(OptionalField::ALL[place - CELLS], Cow::Borrowed(cell)),
+                }
                 places &= places - 1;
             }
             rest = text.get(end + 1..);
@@ -142,7 +155,12 @@ impl Table {
     }
 
     #[inline(never)]
-    fn any_cells<'a>(&self, line: &'a [u8], detail: Detail) -> Result<Option<Cells<'a>>, RowError> {
+    fn any_cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
         let (mut cells, mut filled) = (Cells::default(), 0);
         let count = split(line, self.separator, |column, cell| {
             if !cell.is_empty() {
@@ -150,7 +168,10 @@ impl Table {
             }
             let mut places = self.places.get(column).copied().unwrap_or(0);
             while places != 0 {
-                cells[places.trailing_zeros() as usize] = cell.clone();
+                match places.trailing_zeros() as usize {
+                    place @ ..CELLS => cells[place] = cell.clone(),
+                    place => optional.set_cell(OptionalField::ALL[place - CELLS], cell.clone()),
+                }
                 places &= places - 1;
             }
         });
@@ -219,12 +240,36 @@ impl Table {
         let is_row = |cells: Cells<'_>| {
             looks_like_time(&text(&time_of(&cells))) && cells[VALUE].first().is_some_and(u8::is_ascii_digit)
         };
-        self.top.iter().any(|line| self.cells(line, Detail::ReasonOnly).ok().flatten().is_some_and(is_row))
+        self.top.iter().any(|line| {
+            self.cells(line, Detail::ReasonOnly, &mut Optional::default()).ok().flatten().is_some_and(is_row)
+        })
     }
 
     /// Whether events are made of this column.
     pub fn uses(&self, column: usize) -> bool {
         self.places.get(column).is_some_and(|places| *places != 0)
+    }
+
+    /// Whether this column has an optional field.
+    pub fn is_optional(&self, column: usize) -> bool {
+        self.places.get(column).is_some_and(|places| places >> CELLS != 0)
+    }
+
+    /// Reads weights from the column with this name, or with this number from 1, if there is one.
+    pub fn use_weights(&mut self, name: &str) {
+        let by_name = self.names.iter().rposition(|known| known == name);
+        let by_number = || name.parse::<usize>().ok()?.checked_sub(1).filter(|column| *column < self.width);
+        if let Some(column) = by_name.or_else(by_number) {
+            self.use_optional(column, OptionalField::Weight);
+        }
+    }
+
+    /// Reads an optional field from a column, unless the column has another meaning: a column that is the app is not also the route.
+    fn use_optional(&mut self, column: usize, field: OptionalField) {
+        if !self.uses(column) {
+            self.places.resize(self.places.len().max(column + 1), 0);
+            self.places[column] = 1 << (CELLS + field as usize);
+        }
     }
 
     /// What people call it.
@@ -265,6 +310,12 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
                 table.places = vec![0; choice.columns.iter().flatten().max().map_or(0, |last| last + 1)];
                 for (place, column) in choice.columns.iter().enumerate() {
                     column.iter().for_each(|column| table.places[*column] |= 1 << place);
+                }
+                // Cells are read from left to right, so of columns with the same name the last one counts.
+                for (number, column) in columns.iter().enumerate() {
+                    if let Some(field) = OptionalField::named(column.name.as_bytes(), None) {
+                        table.use_optional(number, field);
+                    }
                 }
                 if table.has_row_above() {
                     let header = shown(&text(table.top.last()?));

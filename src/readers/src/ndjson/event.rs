@@ -1,7 +1,8 @@
 //! One event, as every parser returns it.
 
 use crate::Reason;
-use hourmark_model::domain::{EventTime, ResponseTime, TimeLimits};
+use crate::optional::Optional;
+use hourmark_model::domain::{self, EventTime, ResponseTime, TimeLimits};
 use std::borrow::Cow;
 
 /// One event. It borrows from its line where it can.
@@ -13,6 +14,23 @@ pub struct Event<'a> {
     pub time: EventTime,
     /// How long it took.
     pub response_time: ResponseTime,
+}
+
+/// An event with its optional fields.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Record<'a> {
+    pub(super) required: Event<'a>,
+    pub(super) optional: Optional<'a>,
+}
+
+impl Record<'_> {
+    /// Returns the event as a [`Sink`](crate::Sink) accepts it. `number` is that of the record within its request.
+    #[inline]
+    pub fn event(&self, number: u64) -> domain::Event<'_> {
+        let Event { time, response_time, .. } = self.required;
+        let details = self.optional.details(number, time, response_time);
+        domain::Event { app_id: &self.required.app_id, time, response_time, details }
+    }
 }
 
 /// The event time, if it is within the limits.

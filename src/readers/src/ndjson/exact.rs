@@ -3,9 +3,11 @@
 //! Values are taken as their raw text, so that numbers of any length keep all their digits, unknown fields are skipped at
 //! any depth without recursion, and a string that no Unicode text can hold (a lone surrogate) makes only its own field invalid.
 
-use super::event::{Event, check_time};
+use super::event::{Event, Record, check_time};
 use super::{decimal, timestamp};
 use crate::cells::rules::app_fault;
+use crate::formats::objects::read_optional;
+use crate::optional::Optional;
 use crate::{Field, Reason};
 use hourmark_model::domain::{AppId, ResponseTime, TimeLimits};
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
@@ -14,16 +16,20 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// Reads one line that is neither blank nor too long.
-pub(super) fn event<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Event<'a>, Reason> {
+pub(super) fn record<'a>(
+    line: &'a [u8],
+    limits: &TimeLimits,
+    weight_field: Option<&str>,
+) -> Result<Record<'a>, Reason> {
     let text = std::str::from_utf8(line).map_err(|_| Reason::InvalidUtf8)?;
-    let fields = fields(text)?;
+    let fields = fields(text, weight_field)?;
     let app_id = fields.app_id.ok_or(Reason::MissingField(Field::AppId))?;
     let timestamp = fields.timestamp.ok_or(Reason::MissingField(Field::Timestamp))?;
     let response_time = fields.response_time.ok_or(Reason::MissingField(Field::ResponseTime))?;
     let app_id = string(app_id).filter(|app_id| AppId::check(app_id).is_ok()).ok_or(Reason::BadAppId)?;
     let time = check_time(limits, time_ms(timestamp)?)?;
     let response_time = ResponseTime(nanoseconds(response_time)?);
-    Ok(Event { app_id, time, response_time })
+    Ok(Record { required: Event { app_id, time, response_time }, optional: fields.optional })
 }
 
 /// The app and the text of the time in a line that was refused, as far as it has them.
@@ -44,7 +50,7 @@ pub(crate) fn explain_app(line: &[u8]) -> Option<String> {
 /// The fields of a rejected line; none if it is not a JSON object.
 fn fields_of_rejected(line: &[u8]) -> Fields<'_> {
     let text = std::str::from_utf8(line).ok();
-    text.and_then(|text| fields(text.trim_start_matches('\u{feff}')).ok()).unwrap_or_default()
+    text.and_then(|text| fields(text.trim_start_matches('\u{feff}'), None).ok()).unwrap_or_default()
 }
 
 fn time_ms(raw: &str) -> Result<u64, Reason> {
@@ -68,17 +74,18 @@ fn string(raw: &str) -> Option<Cow<'_, str>> {
     if inside.contains('\\') { serde_json::from_str(raw).ok().map(Cow::Owned) } else { Some(Cow::Borrowed(inside)) }
 }
 
-/// The raw JSON of the three fields.
+/// The raw JSON of the three required fields, and the optional fields.
 #[derive(Default)]
 struct Fields<'a> {
     app_id: Option<&'a str>,
     timestamp: Option<&'a str>,
     response_time: Option<&'a str>,
     duplicate: Option<Field>,
+    optional: Optional<'a>,
 }
 
 /// Reads a line that must be one object. A repeated field is reported before an error after the object.
-fn fields(text: &str) -> Result<Fields<'_>, Reason> {
+fn fields<'a>(text: &'a str, weight_field: Option<&str>) -> Result<Fields<'a>, Reason> {
     if !text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with('{') {
         return match serde_json::from_str::<IgnoredAny>(text) {
             Ok(_) => Err(Reason::NotAnObject),
@@ -86,7 +93,7 @@ fn fields(text: &str) -> Result<Fields<'_>, Reason> {
         };
     }
     let mut json = serde_json::Deserializer::from_str(text);
-    let fields = json.deserialize_map(FieldsVisitor).map_err(|_| Reason::InvalidJson)?;
+    let fields = json.deserialize_map(FieldsVisitor { weight_field }).map_err(|_| Reason::InvalidJson)?;
     if let Some(field) = fields.duplicate {
         return Err(Reason::DuplicateField(field));
     }
@@ -94,9 +101,11 @@ fn fields(text: &str) -> Result<Fields<'_>, Reason> {
     Ok(fields)
 }
 
-struct FieldsVisitor;
+struct FieldsVisitor<'w> {
+    weight_field: Option<&'w str>,
+}
 
-impl<'de> Visitor<'de> for FieldsVisitor {
+impl<'de> Visitor<'de> for FieldsVisitor<'_> {
     type Value = Fields<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -111,7 +120,11 @@ impl<'de> Visitor<'de> for FieldsVisitor {
                 Some("app_id") => (Field::AppId, &mut fields.app_id),
                 Some("timestamp") => (Field::Timestamp, &mut fields.timestamp),
                 Some("response_time_ms") => (Field::ResponseTime, &mut fields.response_time),
-                _ => continue,
+                Some(name) => {
+                    read_optional(name, value.get(), self.weight_field, &mut fields.optional);
+                    continue;
+                }
+                None => continue,
             };
             if place.replace(value.get()).is_some() {
                 fields.duplicate.get_or_insert(field);

@@ -1,17 +1,20 @@
 //! The fast parser for common lines: one pass, no allocation. It returns `None` for all other lines, valid or not.
 //!
-//! Common lines have each of the three fields once, in any order, and unknown fields only with plain values. Strings are without escapes
-//! and control characters, numbers without signs and exponents. Source of the eight-bytes-at-a-time tests: S. E. Anderson, "Bit
-//! Twiddling Hacks", "Determine if a word has a zero byte" and "... a byte less than n".
+//! Common lines have each known field at most once, in any order, and only plain values. Strings are without escapes and control
+//! characters, numbers without signs and exponents. Source of the eight-bytes-at-a-time tests: S. E. Anderson, "Bit Twiddling Hacks",
+//! "Determine if a word has a zero byte" and "... a byte less than n".
 
 use super::{decimal, timestamp};
+use crate::optional::{Optional, OptionalField};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
+use std::borrow::Cow;
 
-/// The three fields of a line, each of them valid.
+/// The fields of a line, each of them valid.
 pub(super) struct Fields<'a> {
     pub(super) app_id: &'a str,
     pub(super) time_ms: u64,
     pub(super) nanoseconds: u64,
+    pub(super) optional: Optional<'a>,
     pub(super) spans: Spans,
 }
 
@@ -21,17 +24,26 @@ pub(super) struct Spans {
     pub(super) app_id: Span,
     pub(super) time: Span,
     pub(super) response_time: Span,
+    /// By the number of the field; [`ABSENT`] if the line does not have it.
+    pub(super) optional: [Span; OptionalField::ALL.len()],
 }
 
 /// Start and end; the end is exclusive.
 pub(super) type Span = (usize, usize);
 
+pub(super) const ABSENT: Span = (0, 0);
+
 /// Reads the event at the start of `text`. Returns it with the text after it and its spaces; an LF is not skipped.
 ///
 /// `None`: the exact parser has to decide.
 #[inline]
-pub(super) fn event<'a>(text: &'a [u8], minute: &mut timestamp::Minute) -> Option<(Fields<'a>, &'a [u8])> {
+pub(super) fn event<'a>(
+    text: &'a [u8],
+    minute: &mut timestamp::Minute,
+    weight_field: Option<&str>,
+) -> Option<(Fields<'a>, &'a [u8])> {
     let (mut app_id, mut time_ms, mut nanoseconds) = (None, None, None);
+    let mut optional = Optional::default();
     let mut spans = Spans::default();
     let span = |from: &[u8], to: &[u8]| (text.len() - from.len(), text.len() - to.len());
     let mut rest = skip_spaces(text).strip_prefix(b"{")?;
@@ -53,7 +65,16 @@ pub(super) fn event<'a>(text: &'a [u8], minute: &mut timestamp::Minute) -> Optio
             (rest, spans.response_time) = (after, span(from, after));
             set(&mut nanoseconds, value)?;
         } else {
-            rest = unknown_field(rest)?;
+            let (name, after) = string(rest)?;
+            let from = value(after)?;
+            match OptionalField::named(name, weight_field) {
+                Some(field) if spans.optional[field as usize] != ABSENT => return None,
+                Some(field) => {
+                    rest = optional_value(field, from, &mut optional)?;
+                    spans.optional[field as usize] = span(from, rest);
+                }
+                None => rest = unknown_field(name, from)?,
+            }
         }
         rest = skip_spaces(rest);
         match rest {
@@ -61,7 +82,7 @@ pub(super) fn event<'a>(text: &'a [u8], minute: &mut timestamp::Minute) -> Optio
             [b'}', after @ ..] => {
                 let app_id: &str = app_id?;
                 let is_app_id = (1..=APP_ID_BYTES_MAX).contains(&app_id.len());
-                let fields = Fields { app_id, time_ms: time_ms?, nanoseconds: nanoseconds?, spans };
+                let fields = Fields { app_id, time_ms: time_ms?, nanoseconds: nanoseconds?, optional, spans };
                 return is_app_id.then_some((fields, skip_spaces(after)));
             }
             _ => return None,
@@ -99,11 +120,33 @@ fn time<'a>(text: &'a [u8], minute: &mut timestamp::Minute) -> Option<(u64, &'a 
     Some((minute.rfc3339(bytes).ok()?, rest))
 }
 
-/// Skips an unknown field, if its value is a plain string, number or word.
-fn unknown_field(text: &[u8]) -> Option<&[u8]> {
-    let (name, rest) = string(text)?;
+/// Reads the value of an optional field that is not set yet, if it is a plain string, number or word. Returns the text after it.
+#[inline]
+pub(super) fn optional_value<'a>(
+    field: OptionalField,
+    text: &'a [u8],
+    optional: &mut Optional<'a>,
+) -> Option<&'a [u8]> {
+    match text.first()? {
+        b'"' => {
+            let (bytes, rest) = string(text)?;
+            optional.set_text(field, Cow::Borrowed(std::str::from_utf8(bytes).ok()?));
+            Some(rest)
+        }
+        b'0'..=b'9' => {
+            let rest = decimal::skip(text)?;
+            optional.set_number(field, &text[..text.len() - rest.len()]);
+            Some(rest)
+        }
+        b't' => text.strip_prefix(b"true").inspect(|_| optional.set_boolean(field, true)),
+        b'f' => text.strip_prefix(b"false").inspect(|_| optional.set_boolean(field, false)),
+        _ => text.strip_prefix(b"null"),
+    }
+}
+
+/// Skips the value of an unknown field, if it is a plain string, number or word.
+fn unknown_field<'a>(name: &[u8], text: &'a [u8]) -> Option<&'a [u8]> {
     std::str::from_utf8(name).ok()?;
-    let text = value(rest)?;
     match text.first()? {
         b'"' => {
             let (bytes, rest) = string(text)?;
@@ -157,7 +200,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn read(line: &str) -> Option<(String, u64, u64)> {
-        let (fields, rest) = event(line.as_bytes(), &mut timestamp::Minute::default())?;
+        let (fields, rest) = event(line.as_bytes(), &mut timestamp::Minute::default(), None)?;
         rest.is_empty().then(|| (fields.app_id.to_owned(), fields.time_ms, fields.nanoseconds))
     }
 

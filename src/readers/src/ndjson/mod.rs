@@ -2,8 +2,8 @@
 //!
 //! Three parsers, the fastest first. Each leaves the lines that it does not handle to the next:
 //!
-//! 1. `template`: lines that differ from the line before them only in the three values.
-//! 2. `fast`: the three fields in any order, with plain strings and numbers. It allocates nothing.
+//! 1. `template`: lines that differ from the line before them only in the values of known fields.
+//! 2. `fast`: the fields in any order, with plain strings and numbers. It allocates nothing.
 //! 3. `exact`: all of JSON, with `serde_json`. Only this parser rejects lines.
 //!
 //! Whatever a fast parser reads, the exact one reads alike (tested on mutated lines).
@@ -19,17 +19,17 @@ mod timestamp;
 
 pub use decimal::AMBIGUOUS_MIN;
 pub(crate) use decimal::nanoseconds;
-pub use event::Event;
-pub use event::check_time;
+pub use event::{Event, Record, check_time};
 pub(crate) use exact::{app_and_time, explain_app};
 pub(crate) use timestamp::epoch_ms;
 
 use super::syntax::BYTE_ORDER_MARK;
 use crate::Reason;
+use crate::optional::Optional;
 use hourmark_model::domain::{EventTime, ResponseTime, TimeLimits};
 use std::borrow::Cow;
 use std::io::BufRead;
-use template::Template;
+use template::{DetailedTemplate, Template, UncheckedFields};
 
 /// The longest line in bytes, without its line end. Most lines have about 90; the rest is for fields that are ignored.
 pub const LINE_BYTES_MAX: usize = 1 << 20;
@@ -40,12 +40,15 @@ pub struct Parser {
     limits: TimeLimits,
     minute: timestamp::Minute,
     day: timestamp::Day,
+    weight_field: Option<Box<str>>,
+    /// At most one of the two templates is set.
     template: Option<Template>,
+    detailed: Option<DetailedTemplate>,
     /// Lines in a row that the template did not fit.
     misses: u32,
 }
 
-/// An event that the template has read. `app_id` is not checked: it may be invalid, or not even UTF-8.
+/// An event that the template has read. The time limits are not checked, and `app_id` may be invalid, or not even UTF-8.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UncheckedEvent<'a> {
     pub(crate) app_id: &'a [u8],
@@ -53,47 +56,92 @@ pub(crate) struct UncheckedEvent<'a> {
     pub(crate) response_time: ResponseTime,
 }
 
+impl<'a> From<UncheckedFields<'a>> for UncheckedEvent<'a> {
+    #[inline]
+    fn from(UncheckedFields { app_id, time_ms, nanoseconds }: UncheckedFields<'a>) -> UncheckedEvent<'a> {
+        UncheckedEvent { app_id, time: EventTime(time_ms), response_time: ResponseTime(nanoseconds) }
+    }
+}
+
+/// The event of a line, `None` for a blank line, or why the line is rejected.
+pub(crate) type Parsed<'a> = Result<Option<Record<'a>>, Reason>;
+
 impl Parser {
     /// A parser that takes event times within `limits`.
     pub fn new(limits: TimeLimits) -> Parser {
-        let (minute, day) = Default::default();
-        Parser { limits, minute, day, template: None, misses: 0 }
+        Parser::with_weights(limits, None)
     }
 
-    /// Reads the first line of a body, if it has the same form as the line before it. Returns the event and the following lines.
+    /// Like [`Parser::new`], for lines that have their weight in `weight_field`.
+    pub(crate) fn with_weights(limits: TimeLimits, weight_field: Option<&str>) -> Parser {
+        let (minute, day) = Default::default();
+        let weight_field = weight_field.map(Box::from);
+        Parser { limits, minute, day, weight_field, template: None, detailed: None, misses: 0 }
+    }
+
+    /// Reads the first line of a body, if it has the same form as the line before it, and no optional fields. Returns the event and the
+    /// following lines.
     ///
-    /// The event is valid if an earlier one has the same app id. Otherwise the line has to be read with [`Parser::first_line`].
+    /// The event's app is valid if an earlier event has it too. Otherwise the line has to be read with [`Parser::first_record`].
     #[inline]
     pub(crate) fn like_previous<'a>(&mut self, body: &'a [u8]) -> Option<(UncheckedEvent<'a>, &'a [u8])> {
-        let template = self.template.as_ref()?;
-        let Some((fields, next)) = template.read(body, &mut self.day) else {
+        let read = self.template.as_ref()?.read(body, &mut self.day);
+        self.counted(read)
+    }
+
+    /// Like [`Parser::like_previous`] for a line with optional fields. Sets them in `optional`, which must be empty.
+    #[inline]
+    pub(crate) fn like_previous_with<'a>(
+        &mut self,
+        body: &'a [u8],
+        optional: &mut Optional<'a>,
+    ) -> Option<(UncheckedEvent<'a>, &'a [u8])> {
+        let read = self.detailed.as_ref()?.read(body, &mut self.day, optional);
+        self.counted(read)
+    }
+
+    #[inline(always)]
+    fn counted<'a>(&mut self, read: Option<(UncheckedFields<'a>, &'a [u8])>) -> Option<(UncheckedEvent<'a>, &'a [u8])> {
+        let Some((fields, next)) = read else {
             self.misses = self.misses.saturating_add(1);
             return None;
         };
         self.misses = 0;
-        let time = check_time(&self.limits, fields.time_ms).ok()?;
-        Some((UncheckedEvent { app_id: fields.app_id, time, response_time: ResponseTime(fields.nanoseconds) }, next))
+        Some((fields.into(), next))
     }
 
-    /// Reads one line without its LF. `None` for a blank line.
+    /// Reads the required fields of one line without its LF. `None` for a blank line.
     pub fn line<'a>(&mut self, line: &'a [u8]) -> Result<Option<Event<'a>>, Reason> {
+        required(self.record(line))
+    }
+
+    /// Reads the required fields of the first line of a body that is not empty. Returns its event or why it is rejected, and the
+    /// following lines.
+    pub fn first_line<'a>(&mut self, body: &'a [u8]) -> (Result<Option<Event<'a>>, Reason>, &'a [u8]) {
+        let (parsed, next) = self.first_record(body);
+        (required(parsed), next)
+    }
+
+    /// Like [`Parser::line`], with the optional fields.
+    pub(crate) fn record<'a>(&mut self, line: &'a [u8]) -> Parsed<'a> {
         match self.fast(line) {
-            Some((event, _, [])) => Ok(Some(event)),
+            Some((record, _, [])) => Ok(Some(record)),
             _ => self.exact(line),
         }
     }
 
-    /// Reads the first line of a body that is not empty. Returns its event or refusal, and the following lines.
-    pub fn first_line<'a>(&mut self, body: &'a [u8]) -> (Result<Option<Event<'a>>, Reason>, &'a [u8]) {
+    /// Like [`Parser::first_line`], with the optional fields.
+    pub(crate) fn first_record<'a>(&mut self, body: &'a [u8]) -> (Parsed<'a>, &'a [u8]) {
         match self.fast(body) {
-            Some((event, _, [])) => return (Ok(Some(event)), &[]),
-            Some((event, fields, [b'\n', next @ ..])) => {
+            Some((record, _, [])) => return (Ok(Some(record)), &[]),
+            Some((record, spans, [b'\n', next @ ..])) => {
                 // Learns a new form after 1, 2, 4, 8 ... misses in a row: if lines of several forms alternate, learning each of them
                 // would cost more than it saves.
-                if self.template.is_none() || self.misses.is_power_of_two() {
-                    self.template = Template::learn(body, &fields, next);
+                if (self.template.is_none() && self.detailed.is_none()) || self.misses.is_power_of_two() {
+                    self.template = Template::learn(body, &spans, next);
+                    self.detailed = DetailedTemplate::learn(body, &spans, next);
                 }
-                return (Ok(Some(event)), next);
+                return (Ok(Some(record)), next);
             }
             _ => {}
         }
@@ -103,24 +151,41 @@ impl Parser {
         (self.exact(line.strip_suffix(b"\n").unwrap_or(line)), next)
     }
 
-    /// Reads the event at the start of `text` with the fast parser. Returns it with its fields, and the text after it and its spaces.
-    fn fast<'a>(&mut self, text: &'a [u8]) -> Option<(Event<'a>, fast::Fields<'a>, &'a [u8])> {
-        let (fields, rest) = fast::event(text, &mut self.minute)?;
+    /// Reads the event at the start of `text` with the fast parser. Returns it with the positions of its values, and the text after it
+    /// and its spaces.
+    #[inline]
+    fn fast<'a>(&mut self, text: &'a [u8]) -> Option<(Record<'a>, fast::Spans, &'a [u8])> {
+        let (fields, rest) = fast::event(text, &mut self.minute, self.weight_field.as_deref())?;
         let time = check_time(&self.limits, fields.time_ms).ok()?;
-        let is_short = text.len() - rest.len() <= LINE_BYTES_MAX;
-        let event =
+        if text.len() - rest.len() > LINE_BYTES_MAX {
+            return None;
+        }
+        let required =
             Event { app_id: Cow::Borrowed(fields.app_id), time, response_time: ResponseTime(fields.nanoseconds) };
-        is_short.then_some((event, fields, rest))
+        Some((Record { required, optional: fields.optional }, fields.spans, rest))
     }
 
-    fn exact<'a>(&self, line: &'a [u8]) -> Result<Option<Event<'a>>, Reason> {
-        exact_line(line, &self.limits)
+    fn exact<'a>(&self, line: &'a [u8]) -> Parsed<'a> {
+        exact_record(line, &self.limits, self.weight_field.as_deref())
     }
+}
+
+fn required(parsed: Parsed<'_>) -> Result<Option<Event<'_>>, Reason> {
+    Ok(parsed?.map(|record| record.required))
+}
+
+/// Like [`exact_record`], without the optional fields.
+pub fn exact_line<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Option<Event<'a>>, Reason> {
+    required(exact_record(line, limits, None))
 }
 
 /// Reads one line without its LF with the exact parser alone: slow, but it defines what the others must return. `None` for a blank
 /// line.
-pub fn exact_line<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Option<Event<'a>>, Reason> {
+pub fn exact_record<'a>(
+    line: &'a [u8],
+    limits: &TimeLimits,
+    weight_field: Option<&str>,
+) -> Result<Option<Record<'a>>, Reason> {
     // Before any line, because files are joined.
     let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     let line = line.strip_suffix(b"\r").unwrap_or(line);
@@ -130,5 +195,5 @@ pub fn exact_line<'a>(line: &'a [u8], limits: &TimeLimits) -> Result<Option<Even
     if line.iter().all(|byte| matches!(byte, b' ' | b'\t' | b'\r')) {
         return Ok(None);
     }
-    exact::event(line, limits).map(Some)
+    exact::record(line, limits, weight_field).map(Some)
 }

@@ -1,17 +1,20 @@
 //! The fastest parser: for lines that have the same form as the line before them.
 //!
 //! A service writes all its lines with the same code: in the same order of fields, with the same spaces and the same additional fields. So
-//! the bytes around the three values of a line (`fast.rs` has read it) are learned as a template. A line with the same bytes is read by
+//! the bytes around the values of a line (`fast.rs` has read it) are learned as a template. A line with the same bytes is read by
 //! jumping from value to value. All other lines are left to the other parsers.
 //!
 //! Why that is safe: the line that was learned is valid, and it stays valid if its values are replaced by others of the same kinds:
-//! strings without quotes and backslashes, and digits with at most one point.
+//! strings without quotes and backslashes, and digits with at most one point. An optional field may have any plain value.
+//!
+//! Lines with optional fields have a template of their own, so that lines with only three fields do not pay for them.
 
-use super::fast::Fields;
+use super::fast::{self, ABSENT, Span, Spans};
 use super::{decimal, timestamp};
+use crate::optional::{Optional, OptionalField};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
 
-/// The form of a line.
+/// The form of a line without optional fields.
 #[derive(Debug, Clone)]
 pub(super) struct Template {
     /// The kinds of the values, in the order of their fields.
@@ -22,7 +25,25 @@ pub(super) struct Template {
     end: Literal,
 }
 
-/// The kind of a value.
+/// The form of a line with optional fields.
+#[derive(Debug, Clone)]
+pub(super) struct DetailedTemplate {
+    /// Each value with the bytes before it, in the order of the line. Only the first `count` are used.
+    values: [(Literal, Value); VALUES_MAX],
+    count: usize,
+    /// The bytes after the last value, including the LF.
+    end: Literal,
+}
+
+const VALUES_MAX: usize = 3 + OptionalField::ALL.len();
+
+#[derive(Debug, Clone, Copy)]
+enum Value {
+    Required(Kind),
+    Optional(OptionalField),
+}
+
+/// The kind of a required value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     AppId,
@@ -41,22 +62,19 @@ pub(super) struct UncheckedFields<'a> {
 
 impl Template {
     /// Learns the form of a line that `fast.rs` has read. The line begins at `text` and ends with the LF before `next`. `None` if more
-    /// than [`Literal::BYTES_MAX`] bytes are between two values.
-    pub(super) fn learn(text: &[u8], fields: &Fields<'_>, next: &[u8]) -> Option<Template> {
-        let is_text = text[fields.spans.time.0] == b'"';
-        let time = if is_text { Kind::TimeText } else { Kind::TimeNumber };
-        let mut values = [
-            (fields.spans.app_id, Kind::AppId),
-            (fields.spans.time, time),
-            (fields.spans.response_time, Kind::ResponseTime),
-        ];
-        values.sort_unstable_by_key(|((from, _), _)| *from);
+    /// than [`Literal::BYTES_MAX`] bytes are between two values, or if the line has optional fields, which must not be taken for
+    /// constant text.
+    pub(super) fn learn(text: &[u8], spans: &Spans, next: &[u8]) -> Option<Template> {
+        if spans.optional.iter().any(|span| *span != ABSENT) {
+            return None;
+        }
+        let mut values = required_values(text, spans);
+        values.sort_unstable_by_key(|(span, _)| *span);
         let mut behind = 0;
         let mut before = [Literal::default(); 3];
-        for (literal, ((from, to), kind)) in before.iter_mut().zip(values) {
-            let has_quotes = usize::from(matches!(kind, Kind::AppId | Kind::TimeText));
-            *literal = Literal::new(&text[behind..from + has_quotes])?;
-            behind = to - has_quotes;
+        for (literal, ((from, to), _)) in before.iter_mut().zip(values) {
+            *literal = Literal::new(&text[behind..from])?;
+            behind = to;
         }
         let end = Literal::new(&text[behind..text.len() - next.len()])?;
         Some(Template { kinds: values.map(|(_, kind)| kind), before, end })
@@ -68,18 +86,76 @@ impl Template {
         let mut fields = UncheckedFields::default();
         let mut rest = text;
         for (kind, before) in self.kinds.iter().zip(&self.before) {
-            rest = before.strip(rest)?;
-            match kind {
-                Kind::AppId => {
-                    let length = quoted_length(rest)?;
-                    (fields.app_id, rest) = rest.split_at_checked(length)?;
-                }
-                Kind::TimeText => (fields.time_ms, rest) = day.rfc3339(rest)?,
-                Kind::TimeNumber => (fields.time_ms, rest) = timestamp::fast_epoch_ms(rest)?,
-                Kind::ResponseTime => (fields.nanoseconds, rest) = decimal::fast_short(rest)?,
-            }
+            rest = kind.read(before.strip(rest)?, &mut fields, day)?;
         }
         Some((fields, self.end.strip(rest)?))
+    }
+}
+
+impl DetailedTemplate {
+    /// Like [`Template::learn`]. `None` if the line has no optional fields.
+    pub(super) fn learn(text: &[u8], spans: &Spans, next: &[u8]) -> Option<DetailedTemplate> {
+        if spans.optional.iter().all(|span| *span == ABSENT) {
+            return None;
+        }
+        let required = required_values(text, spans);
+        let mut found: [(Span, Value); VALUES_MAX] = std::array::from_fn(|place| match place.checked_sub(3) {
+            None => (required[place].0, Value::Required(required[place].1)),
+            Some(field) => (spans.optional[field], Value::Optional(OptionalField::ALL[field])),
+        });
+        found.sort_unstable_by_key(|(span, _)| *span);
+        let mut values = [(Literal::default(), Value::Required(Kind::AppId)); VALUES_MAX];
+        let mut count = 0;
+        let mut behind = 0;
+        for ((from, to), value) in found.into_iter().filter(|(span, _)| *span != ABSENT) {
+            values[count] = (Literal::new(&text[behind..from])?, value);
+            count += 1;
+            behind = to;
+        }
+        Some(DetailedTemplate { values, count, end: Literal::new(&text[behind..text.len() - next.len()])? })
+    }
+
+    /// Like [`Template::read`]. Sets the fields of `optional`, which must be empty.
+    #[inline]
+    pub(super) fn read<'a>(
+        &self,
+        text: &'a [u8],
+        day: &mut timestamp::Day,
+        optional: &mut Optional<'a>,
+    ) -> Option<(UncheckedFields<'a>, &'a [u8])> {
+        let mut fields = UncheckedFields::default();
+        let mut rest = text;
+        for (before, value) in &self.values[..self.count] {
+            rest = before.strip(rest)?;
+            rest = match value {
+                Value::Required(kind) => kind.read(rest, &mut fields, day)?,
+                Value::Optional(field) => fast::optional_value(*field, rest, optional)?,
+            };
+        }
+        Some((fields, self.end.strip(rest)?))
+    }
+}
+
+/// The positions of the required values without their quotes, and their kinds.
+fn required_values(text: &[u8], spans: &Spans) -> [(Span, Kind); 3] {
+    let unquoted = |(from, to): Span| (from + 1, to - 1);
+    let is_text = text[spans.time.0] == b'"';
+    let time = if is_text { (unquoted(spans.time), Kind::TimeText) } else { (spans.time, Kind::TimeNumber) };
+    [(unquoted(spans.app_id), Kind::AppId), time, (spans.response_time, Kind::ResponseTime)]
+}
+
+impl Kind {
+    /// Reads the value at the start of `text` into `fields`, and returns the text after it.
+    #[inline(always)]
+    fn read<'a>(self, text: &'a [u8], fields: &mut UncheckedFields<'a>, day: &mut timestamp::Day) -> Option<&'a [u8]> {
+        let rest;
+        match self {
+            Kind::AppId => (fields.app_id, rest) = text.split_at_checked(quoted_length(text)?)?,
+            Kind::TimeText => (fields.time_ms, rest) = day.rfc3339(text)?,
+            Kind::TimeNumber => (fields.time_ms, rest) = timestamp::fast_epoch_ms(text)?,
+            Kind::ResponseTime => (fields.nanoseconds, rest) = decimal::fast_short(text)?,
+        }
+        Some(rest)
     }
 }
 
@@ -146,14 +222,13 @@ fn quoted_length(text: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fast;
     use super::*;
     use proptest::prelude::*;
 
     fn learn(line: &str) -> Option<Template> {
         let text = line.as_bytes();
-        let (fields, rest) = fast::event(text, &mut timestamp::Minute::default()).unwrap();
-        Template::learn(text, &fields, rest.strip_prefix(b"\n").unwrap())
+        let (fields, rest) = fast::event(text, &mut timestamp::Minute::default(), None).unwrap();
+        Template::learn(text, &fields.spans, rest.strip_prefix(b"\n").unwrap())
     }
 
     fn read<'a>(template: &Template, text: &'a str) -> Option<(&'a str, u64, u64, usize)> {

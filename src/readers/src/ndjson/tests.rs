@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Field;
+use hourmark_model::domain::AppId;
 use proptest::prelude::*;
 
 const GOOD: &str = r#"{"app_id":"a","timestamp":"2024-02-29T12:00:00Z","response_time_ms":12.5}"#;
@@ -115,7 +116,7 @@ fn time_limits_are_inclusive() {
     let read = |earliest, latest| {
         let limits = TimeLimits { earliest: EventTime(earliest), latest: EventTime(latest) };
         let fast = Parser::new(limits).line(GOOD.as_bytes()).map(|_| ());
-        assert_eq!(exact::event(GOOD.as_bytes(), &limits).map(|_| ()), fast);
+        assert_eq!(exact::record(GOOD.as_bytes(), &limits, None).map(|_| ()), fast);
         fast
     };
     assert_eq!(read(NOON.0, NOON.0), Ok(()));
@@ -148,7 +149,8 @@ fn nearly_common() -> impl Strategy<Value = String> {
         1 => prop::sample::select(vec!["null", "true", "[1]", "{\"app_id\":1}", "\"\\u0041\"", "\"\\ud800\"", "1e400", "00"])
             .prop_map(str::to_owned),
     ];
-    let name = prop::sample::select(vec!["app_id", "timestamp", "response_time_ms", "region", "app\\u005fid"]);
+    let name =
+        prop::sample::select(vec!["app_id", "timestamp", "response_time_ms", "region", "app\\u005fid", "status"]);
     let field = (space(), name, space(), space(), value, space())
         .prop_map(|(a, name, b, c, value, d)| format!("{a}\"{name}\"{b}:{c}{value}{d}"));
     (prop::collection::vec(field, 0..5), space()).prop_map(|(fields, end)| format!("{{{}}}{end}", fields.join(",")))
@@ -174,15 +176,74 @@ fn common_line() -> impl Strategy<Value = String> {
     )
 }
 
+/// Common lines with optional fields of any type, which may repeat.
+fn detailed_line() -> impl Strategy<Value = String> {
+    let name = prop::sample::select(vec!["route", "method", "status", "error", "n"]);
+    let value = prop::sample::select(vec![
+        "\"/a/7\"",
+        "\"get\"",
+        "\"\"",
+        "\"false\"",
+        "\"503\"",
+        "\"\u{e9}\"",
+        "200",
+        "500.0",
+        "2.5",
+        "true",
+        "false",
+        "null",
+    ]);
+    (common_line(), prop::collection::vec((name, value, any::<bool>()), 1..6)).prop_map(|(mut line, fields)| {
+        for (name, value, is_first) in fields {
+            match is_first {
+                true => line.insert_str(1, &format!("\"{name}\":{value},")),
+                false => line.insert_str(line.len() - 1, &format!(", \"{name}\": {value}")),
+            }
+        }
+        line
+    })
+}
+
 /// Reads a line with both parsers; true if the fast one handles it.
 fn agree(line: &[u8]) -> Result<bool, TestCaseError> {
-    let mut parser = Parser::new(TimeLimits::NONE);
+    let mut parser = Parser::with_weights(TimeLimits::NONE, Some("n"));
     let fast = parser.fast(line).filter(|(_, _, rest)| rest.is_empty());
     let is_fast = fast.is_some();
-    if let Some((event, _, _)) = fast {
-        prop_assert_eq!(parser.exact(line), Ok(Some(event)), "{}", String::from_utf8_lossy(line));
+    if let Some((record, _, _)) = fast {
+        prop_assert_eq!(parser.exact(line), Ok(Some(record)), "{}", String::from_utf8_lossy(line));
     }
     Ok(is_fast)
+}
+
+/// If the template of the line `learned` fits `line`, it reads what the exact parser reads. Returns whether it fits.
+fn template_agrees(learned: &str, line: &[u8]) -> Result<bool, TestCaseError> {
+    let mut parser = Parser::with_weights(TimeLimits::NONE, Some("n"));
+    let _ = parser.first_record(format!("{learned}\n").as_bytes());
+    let body = [line, b"\n", &[b' '; 40]].concat();
+    let mut optional = Optional::default();
+    let read = parser.like_previous(&body).or_else(|| parser.like_previous_with(&body, &mut optional));
+    let Some((UncheckedEvent { app_id, time, response_time }, next)) = read else { return Ok(false) };
+    // The sink leaves an app that it does not know to the other parsers.
+    if let Some(app_id) = std::str::from_utf8(app_id).ok().filter(|app_id| AppId::check(app_id).is_ok()) {
+        let record = Record { required: Event { app_id: app_id.into(), time, response_time }, optional };
+        let line = &body[..body.len() - next.len() - 1];
+        prop_assert_eq!(parser.exact(line), Ok(Some(record)), "{}", String::from_utf8_lossy(line));
+    }
+    Ok(true)
+}
+
+#[test]
+fn one_template_reads_any_plain_values_of_the_optional_fields() {
+    let with = |route: &str, status: &str, error: &str, weight: &str| {
+        GOOD.replace(
+            '}',
+            &format!(r#","route":{route},"method":"GET","status":{status},"error":{error},"n":{weight}}}"#),
+        )
+    };
+    let learned = with("\"/a\"", "200", "false", "1");
+    for line in [with("\"/cart/7\"", "503", "\"timeout\"", "2.5"), with("null", "\"404\"", "true", "null")] {
+        assert!(template_agrees(&learned, line.as_bytes()).unwrap(), "{line}");
+    }
 }
 
 proptest! {
@@ -196,19 +257,19 @@ proptest! {
     }
 
     #[test]
-    fn both_parsers_agree_on_nearly_common_lines(line in nearly_common()) {
+    fn both_parsers_agree_on_nearly_common_lines(line in prop_oneof![nearly_common(), detailed_line()]) {
         agree(line.as_bytes())?;
     }
 
     #[test]
     fn both_parsers_agree_on_mutated_lines(
-        line in prop_oneof![common_line(), nearly_common()],
+        learned in prop_oneof![common_line(), nearly_common(), detailed_line()],
         spoils in prop::collection::vec((any::<prop::sample::Index>(), prop_oneof![
             any::<u8>(),
             prop::sample::select(b"\"\\{}[]:,.-+eE0159 \t\r\n\x7f".to_vec()),
         ], 0..3_u8), 1..4),
     ) {
-        let mut line = line.into_bytes();
+        let mut line = learned.clone().into_bytes();
         for (place, byte, how) in spoils {
             let place = place.index(line.len());
             match how {
@@ -219,6 +280,7 @@ proptest! {
             if line.is_empty() { break; }
         }
         agree(&line)?;
+        template_agrees(&learned, &line)?;
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use cluster::NodeId;
-use hourmark_model::domain::{Erased, Expiry, ProducerId, Retention, Window};
+use hourmark_model::domain::{Erased, Expiry, MinuteRetention, ProducerId, Retention, Window};
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
 
@@ -25,6 +25,50 @@ pub trait Eraser: Send + Sync + 'static {
         window: Option<Window>,
         base: Option<u64>,
     ) -> Result<(u64, Window), CommandError>;
+
+    /// Returns the settings for minutes as far as this node knows them; `None` if the cluster cannot store minutes.
+    fn minutes(&self) -> Option<MinuteRetention> {
+        None
+    }
+
+    /// Like [`Eraser::set`], and also changes and returns the settings for minutes.
+    async fn set_with_minutes(
+        &self,
+        retention: &Retention,
+        window: Option<Window>,
+        minutes: MinuteChange,
+        base: Option<u64>,
+    ) -> Result<(u64, Window, MinuteRetention), CommandError> {
+        if !minutes.is_empty() {
+            return Err(CommandError::Unavailable("this node cannot store minutes".to_owned()));
+        }
+        let (revision, window) = self.set(retention, window, base).await?;
+        Ok((revision, window, MinuteRetention::default()))
+    }
+}
+
+/// A change of the settings for minutes. A field that is `None` stays as it is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MinuteChange {
+    /// See [`MinuteRetention::hours`].
+    pub hours: Option<u32>,
+    /// See [`MinuteRetention::bytes_max`].
+    pub bytes_max: Option<u64>,
+}
+
+impl MinuteChange {
+    /// Returns whether it sets no field.
+    pub fn is_empty(self) -> bool {
+        self == MinuteChange::default()
+    }
+
+    /// Returns the settings after the change.
+    pub fn applied_to(self, current: MinuteRetention) -> MinuteRetention {
+        MinuteRetention {
+            hours: self.hours.unwrap_or(current.hours),
+            bytes_max: self.bytes_max.unwrap_or(current.bytes_max),
+        }
+    }
 }
 
 /// What a command has done.

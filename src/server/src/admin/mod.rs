@@ -10,7 +10,7 @@ mod eraser;
 mod routes;
 mod source;
 
-pub use eraser::{CommandError, Eraser, Outcome};
+pub use eraser::{CommandError, Eraser, MinuteChange, Outcome};
 pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;
 pub use routes::starting::Starting;

@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
 use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
-use hourmark_metrics::Gauges;
+use hourmark_metrics::{Gauges, MinuteGauges};
+use std::collections::BTreeMap;
 
 /// The source of the answers. `src/node` implements it, so that this module needs no other one.
 #[async_trait]
@@ -50,6 +51,11 @@ pub trait Source: Send + Sync + 'static {
 
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Gauges;
+
+    /// Returns the stored minutes of this node's replicas, by partition.
+    fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {
+        BTreeMap::new()
+    }
 
     /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;

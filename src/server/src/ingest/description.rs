@@ -19,6 +19,25 @@ pub struct Event {
     /// The response time in milliseconds. It is rounded to whole nanoseconds.
     #[schema(minimum = 0, maximum = 100_000_000_000_u64, example = 12.75)]
     response_time_ms: f64,
+    /// The route template, path or URL of the request. IDs in a path become `{id}`.
+    #[schema(nullable = false, example = "/cart/{id}")]
+    route: Option<String>,
+    /// The method of the request. It becomes part of the route's name.
+    #[schema(nullable = false, example = "GET")]
+    method: Option<String>,
+    /// The status of the response. Without `error`, a status of 500 or more is a failure.
+    #[schema(nullable = false, example = 200)]
+    status: Option<u16>,
+    #[schema(schema_with = error)]
+    error: Option<bool>,
+}
+
+fn error() -> RefOr<Schema> {
+    let either = OneOfBuilder::new()
+        .item(ObjectBuilder::new().schema_type(Type::Boolean))
+        .item(ObjectBuilder::new().schema_type(Type::String))
+        .description(Some("Whether the request failed, or an error message. An empty message is not a failure."));
+    RefOr::T(either.into())
 }
 
 fn timestamp() -> RefOr<Schema> {

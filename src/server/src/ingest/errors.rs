@@ -45,7 +45,7 @@ pub fn overloaded(error: Overloaded) -> Problem {
     Problem::new(StatusCode::TOO_MANY_REQUESTS, OVERLOADED, detail).retry_after(RETRY_AFTER)
 }
 
-/// The error response for an error of [`Intake::accept`](hourmark_ingest::Intake::accept).
+/// The error response for an error of [`Intake::submit`](hourmark_ingest::Intake::submit).
 pub fn rejection(error: Error) -> Problem {
     let conflict = |code, advice: &str| Problem::new(StatusCode::CONFLICT, code, format!("{error}: {advice}"));
     match &error {

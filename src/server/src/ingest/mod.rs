@@ -73,6 +73,7 @@ struct Api;
         ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
         ("time" = Option<String>, Query, max_length = 256, description = "The field that contains the timestamp"),
         ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
+        ("weight_field" = Option<String>, Query, max_length = 256, description = "For sampled events, the field that contains the number of requests that each event stands for. A missing weight counts as 1"),
         ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
         ("timezone" = Option<String>, Query, description = "The time zone of timestamps without an offset, such as UTC, +01:00 or Europe/Berlin"),
         ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "The order of day and month in dates such as 01/02/2026: dmy or mdy"),
@@ -137,7 +138,7 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 async fn accept(
     intake: &Intake,
     allowance: RequestQuota,
-    Parameters { is_strict, deduplicate, mapping, .. }: Parameters,
+    Parameters { is_strict, deduplicate, mapping, weight_field, .. }: Parameters,
     headers: Headers,
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
@@ -151,11 +152,5 @@ async fn accept(
             Box::pin(intake.identify_by_body(sent, &options, permit)).await.map_err(errors::rejection)?;
         producer = Some(identity);
     }
-    let (body, permit, mut translation) = intake.translate(sent, permit).await.map_err(errors::rejection)?;
-    let mut receipt = match body {
-        Some(body) => intake.accept(body, producer, permit).await.map_err(errors::rejection)?,
-        None => Receipt::default(),
-    };
-    intake.translate_back(&mut translation, &mut receipt).await;
-    Ok((receipt, translation))
+    intake.detect_and_submit(sent, weight_field, producer, permit).await.map_err(errors::rejection)
 }

@@ -12,6 +12,7 @@ use std::str::FromStr;
 const NAME_MAX: usize = 256;
 
 /// The parameters, checked.
+#[derive(Default)]
 pub struct Parameters {
     /// The number of rejected lines to list; `None` for the default.
     pub errors_max: Option<usize>,
@@ -20,6 +21,8 @@ pub struct Parameters {
     pub deduplicate: Option<Box<str>>,
     /// `None` if no option of it is given.
     pub mapping: Option<Box<Mapping>>,
+    /// Not a part of the mapping, because it also applies to the native format.
+    pub weight_field: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -32,6 +35,7 @@ struct RawParameters {
     fixed_app: Option<String>,
     time: Option<String>,
     value: Option<String>,
+    weight_field: Option<String>,
     unit: Option<String>,
     timezone: Option<String>,
     date_order: Option<String>,
@@ -42,7 +46,7 @@ impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
         if uri.query().is_none() {
-            return Ok(Parameters { errors_max: None, is_strict: false, deduplicate: None, mapping: None });
+            return Ok(Parameters::default());
         }
         let given: RawParameters = read_parameters(uri)?;
         let errors_max = given.errors_max.as_ref().map(|text| {
@@ -55,8 +59,10 @@ impl Parameters {
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
         let deduplicate = flag("deduplicate", given.deduplicate.as_deref())?;
         let deduplicate = uri.query().filter(|_| deduplicate).map(Box::from);
+        let weight_field = field("weight_field", given.weight_field.clone())?;
         let mapping = given.mapping()?;
-        Ok(Parameters { errors_max, is_strict, deduplicate, mapping: (!mapping.is_empty()).then(|| Box::new(mapping)) })
+        let mapping = (!mapping.is_empty()).then(|| Box::new(mapping));
+        Ok(Parameters { errors_max, is_strict, deduplicate, mapping, weight_field })
     }
 }
 
@@ -68,10 +74,6 @@ impl RawParameters {
                 return Err(Problem::bad_parameter("fixed_app", "cannot be combined with app"));
             }
         }
-        let field = |parameter, name: Option<String>| match name {
-            Some(name) if name.chars().count() > NAME_MAX => Err(Problem::bad_parameter(parameter, "is too long")),
-            name => Ok(name),
-        };
         Ok(Mapping {
             app: field("app", self.app)?,
             fixed_app: self.fixed_app,
@@ -83,6 +85,13 @@ impl RawParameters {
             decimal: parse("decimal", self.decimal)?,
             voice: OptionStyle::Parameters,
         })
+    }
+}
+
+fn field(parameter: &str, name: Option<String>) -> Result<Option<String>, Problem> {
+    match name {
+        Some(name) if name.chars().count() > NAME_MAX => Err(Problem::bad_parameter(parameter, "is too long")),
+        name => Ok(name),
     }
 }
 

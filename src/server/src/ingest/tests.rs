@@ -1,5 +1,6 @@
 //! Requests and answers as clients see them.
 
+mod details;
 mod files;
 mod shippers;
 

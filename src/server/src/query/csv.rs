@@ -16,6 +16,7 @@ pub enum Shape {
     Summary,
     Apps,
     Top,
+    Routes,
     Series,
 }
 
@@ -26,7 +27,12 @@ pub struct Table {
     pub bytes: Vec<u8>,
     /// The `cursor` of the next page.
     pub next: Option<String>,
+    /// The field `overflowed` of the response.
+    pub overflowed: Option<bool>,
 }
+
+/// The columns that follow those that depend on the request, here and in exports. A value that is null or absent is empty.
+pub const LAST_COLUMNS: [&str; 5] = ["error_count", "error_rate", "outcome_count", "statuses", "sample_count"];
 
 type Object<'a> = BTreeMap<&'a str, &'a RawValue>;
 
@@ -34,7 +40,17 @@ type Object<'a> = BTreeMap<&'a str, &'a RawValue>;
 struct Page<'a> {
     #[serde(borrow, alias = "apps", alias = "points")]
     hours: Vec<&'a RawValue>,
+    /// A ranking of routes also has `apps`, so this cannot be another alias.
+    #[serde(borrow, default)]
+    routes: Vec<&'a RawValue>,
     next: Option<String>,
+    overflowed: Option<bool>,
+}
+
+/// A response that is a single row.
+#[derive(Deserialize)]
+struct Single {
+    overflowed: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -56,6 +72,7 @@ impl Shape {
             Shape::Summary => [&["from", "to", "hours"][..], &NUMBERS].concat(),
             Shape::Apps => vec!["app_id", "first_hour", "last_hour"],
             Shape::Top => [&["app_id"][..], &NUMBERS].concat(),
+            Shape::Routes => [&["route"][..], &NUMBERS].concat(),
             Shape::Series => [&["from", "to"][..], &NUMBERS].concat(),
         }
     }
@@ -64,12 +81,19 @@ impl Shape {
 impl Table {
     /// Converts a JSON response of this shape.
     pub fn of(json: &[u8], shape: Shape) -> serde_json::Result<Table> {
-        let Page { hours: rows, next } = match shape {
-            Shape::Hours | Shape::Apps | Shape::Top | Shape::Series => serde_json::from_slice(json)?,
-            Shape::Hour | Shape::Summary => Page { hours: vec![serde_json::from_slice(json)?], next: None },
+        let Page { hours, routes, next, overflowed } = match shape {
+            Shape::Hours | Shape::Apps | Shape::Top | Shape::Routes | Shape::Series => serde_json::from_slice(json)?,
+            Shape::Hour | Shape::Summary => {
+                let single: Single = serde_json::from_slice(json)?;
+                let hours = vec![serde_json::from_slice(json)?];
+                Page { hours, routes: Vec::new(), next: None, overflowed: single.overflowed }
+            }
         };
+        let rows = if shape == Shape::Routes { routes } else { hours };
         let columns = shape.columns();
+        let last_columns: &[&str] = if shape == Shape::Apps { &[] } else { &LAST_COLUMNS };
         let mut writer = Writer::new(Dialect::Spreadsheet);
+        // Without a row, the columns that depend on the request are unknown, and so is the place of those after them.
         if rows.is_empty() {
             writer.write_row(&columns);
         }
@@ -77,16 +101,30 @@ impl Table {
             let row: Object<'_> = serde_json::from_str(row.get())?;
             let requested = requested_statistics(&row)?;
             if index == 0 {
-                let requested_columns = requested.iter().map(|(column, _)| column.as_str());
-                writer.write_row(columns.iter().copied().chain(requested_columns));
+                columns.iter().for_each(|column| writer.write_field(column));
+                requested.iter().for_each(|(column, _)| writer.write_field(column));
+                writer.write_row(last_columns);
             }
             for column in &columns {
                 writer.write_field(field(column, row[column])?);
             }
-            writer.write_row(requested.iter().map(|(_, number)| number));
+            requested.iter().for_each(|(_, number)| writer.write_field(number));
+            for column in last_columns {
+                writer.write_field(match row.get(*column).map(|value| value.get()) {
+                    None | Some("null") => String::new(),
+                    Some(json) if *column == "statuses" => status_counts(&serde_json::from_str(json)?),
+                    Some(number) => number.to_owned(),
+                });
+            }
+            writer.end_row();
         }
-        Ok(Table { bytes: writer.take(), next })
+        Ok(Table { bytes: writer.take(), next, overflowed })
     }
+}
+
+/// Formats the column `statuses` as the command line does: `200=12 500=3`.
+pub fn status_counts(counts: &BTreeMap<u16, u64>) -> String {
+    counts.iter().map(|(status, count)| format!("{status}={count}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the name and value of each column that depends on the request: the quantiles, then the other measures.

@@ -1,4 +1,4 @@
-//! `GET /v1/export`: a row for each app, or for each app and step, as a file of any size.
+//! `GET /v1/export`: a row for each app or route, or for each of its steps, as a file of any size.
 //!
 //! A page of the scan is read when the client has taken the one before. What can be refused is refused before the `200`. A failure after
 //! it breaks the body off, which HTTP tells from its end.
@@ -10,9 +10,9 @@ mod row;
 mod tests;
 
 use super::consistency;
-use super::range::WithRange;
 use super::respond::{Exchange, to_problem};
-use super::series::apps;
+use super::series::{self, apps};
+use super::shared::{Common, With};
 use crate::access::Caller;
 use crate::http::description::Binary;
 use crate::http::{Problem, read_parameters};
@@ -27,18 +27,19 @@ use file::{File, Format};
 use futures::stream::{self, TryStreamExt as _};
 use hourmark_auth::{Reservation, SharedLimit};
 use hourmark_metrics::Resource;
-use hourmark_model::domain::{Hour, QuarterHour, Window};
-use hourmark_model::format::{AppFilter, Periods};
+use hourmark_model::domain::{Hour, Minute, Resolution, Route};
+use hourmark_model::format::{AppFilter, RouteFilter, Spans};
 use hourmark_query::Query;
 use hourmark_query::error::Error;
-use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Cut, Step, TimeRange, Times};
-use hourmark_query::request::{Consistency, ConsistencyName};
+use hourmark_query::request::{Consistency, ConsistencyName, parse_group_by};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_query::scan::{PERIODS_MAX, Scan};
+use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
 use serde::Deserialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use utoipa::{IntoParams, OpenApi};
@@ -61,35 +62,33 @@ struct ExportParameters {
     prefix: Option<String>,
     /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     contains: Option<String>,
-    /// With `total` (default), the export has one row per app. Otherwise, it has one row per app and `hour`, `day`,
-    /// `week` (starting on Monday), `month`, or `15m` if 15-minute resolution is enabled. A range can have up to 2500
-    /// steps.
-    #[param(pattern = "^(total|15m|hour|day|week|month)$")]
+    /// With `total` (default), the export has one row per app. Otherwise, it has one row per app and `1m`, `5m`, `15m`,
+    /// `hour`, `day`, `week` (starting on Monday) or `month`. `1m` and `5m` require minutes, and `15m` requires minutes
+    /// or 15-minute windows. A range can have up to 2500 steps.
+    #[param(pattern = "^(total|1m|5m|15m|hour|day|week|month)$")]
     step: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     q: Option<String>,
-    /// Count the events that took less than this number of milliseconds.
-    #[param(example = "300")]
-    below: Option<String>,
-    /// Compute the Apdex score for this target, in milliseconds.
-    #[param(example = "300")]
-    apdex: Option<String>,
-    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
-    /// faster than `below`.
-    slo: Option<String>,
     /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     consistency: Option<String>,
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     after: Option<String>,
+    /// With `route`, the export has rows for each route of an app, with the additional column `route`. Events without a
+    /// route are in no row.
+    #[param(pattern = "^route$")]
+    group_by: Option<String>,
 }
 
 /// An export that was asked for.
 struct Export {
     format: Format,
     apps: Vec<AppFilter>,
+    /// [`RouteFilter::Each`] if the rows are those of routes.
+    routes: RouteFilter,
+    filter: EventFilter,
     range: TimeRange,
     /// `None`: the whole range is one.
     step: Option<Step>,
@@ -99,7 +98,7 @@ struct Export {
 
 /// The periods that an export has rows for.
 struct Plan {
-    periods: Periods,
+    periods: Spans,
     times: Times,
     cut: Option<Cut>,
 }
@@ -128,7 +127,8 @@ pub fn routes(query: Query) -> Router {
             status = 200,
             description = "The rows. In NDJSON, each line is a `Point` with an `app_id`. The header `Hourmark-Range` \
                            contains the time range as JSON, `Hourmark-Cut` contains the `Cut` if the range was \
-                           rounded, and `Hourmark-As-Of` contains the `as_of` of a local query",
+                           rounded, and `Hourmark-As-Of` contains the `as_of` of a local query. With `app_id`, and \
+                           `route` or `group_by=route`, `Hourmark-Overflowed` says whether the app had too many routes",
             content((String = "text/csv"), (String = "application/x-ndjson"), (Binary = "application/vnd.apache.parquet"))
         ),
         (status = 400, description = "`bad_parameter` or `http_version`", body = Problem, content_type = "application/problem+json"),
@@ -163,36 +163,37 @@ async fn export(
 }
 
 impl Export {
-    fn parse(query: &Query, caller: &Caller, parameters: WithRange<ExportParameters>) -> Result<Export, Problem> {
-        let WithRange { range, others: given } = parameters;
-        let range = TimeRange::parse(&range, query.conditions().now())?;
+    fn parse(query: &Query, caller: &Caller, parameters: With<Common, ExportParameters>) -> Result<Export, Problem> {
+        let With { shared, others: given } = parameters;
+        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let step = given.step.as_deref().filter(|step| *step != "total");
-        let requested = MeasuresText {
-            q: given.q.as_deref(),
-            below: given.below.as_deref(),
-            apdex: given.apdex.as_deref(),
-            slo: given.slo.as_deref(),
-        };
-        let mut measures = Measures::parse(requested, &query.settings().sketch)?;
+        let filter = shared.filter.parse()?;
+        let mut measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
         // Readers of Parquet refuse two columns of one name.
         let mut seen = BTreeSet::new();
         measures.quantiles.retain(|quantile| seen.insert(quantile.value().to_bits()));
         Ok(Export {
             format: Format::parse(given.format.as_deref())?,
             range: range.or_last(Duration::from_hours(24)).or_until_now(),
-            step: step.map(|step| Step::parse(step, query.conditions().window())).transpose()?,
+            step: step.map(|step| series::step(query, step)).transpose()?,
             measures,
             consistency: consistency(query, given.consistency.as_deref(), given.after.as_deref())?,
             apps: apps(caller, given.app_id, given.prefix, given.contains)?,
+            routes: parse_group_by(given.group_by.as_deref(), &filter)?,
+            filter,
         })
     }
 
     /// The response, of whose body nothing is read yet.
     async fn begin(self, query: &Query, place: Reservation) -> Result<Response, Error> {
         let as_of = self.reach(query).await?;
-        let Plan { periods, times, cut } = query.in_windows(|window| self.plan(query, window)).await?;
-        let file = File::new(self.format, periods.clone(), self.measures, &query.settings().sketch)?;
-        let scan = Scan { apps: self.apps, periods, keep: Reduction::Apps };
+        let Plan { periods, times, cut } = match self.step {
+            Some(step) => query.in_steps(&self.range, step, |range, window| self.plan(query, range, window)).await?,
+            None => query.in_finest(&self.range, None, |window| self.plan(query, self.range.clone(), window)).await?,
+        };
+        let overflowed = self.has_overflow(query, periods.hours()).await?;
+        let scan = self.scan(periods, Reduction::Apps);
+        let file = File::new(self.format, &scan, self.measures, &query.settings().sketch)?;
         // One at a time: a second page would lie half read, and run into its deadline, while a slow client takes the first.
         let pages = query.pages_at_once(scan, &self.consistency, 1).await?;
         let query = query.clone();
@@ -202,7 +203,7 @@ impl Export {
                 let Some(mut file) = file else { return Ok(None) };
                 let page = pages.try_next().await?;
                 let write = move || match page {
-                    Some((page, _)) => file.add(&page.apps).map(|bytes| (bytes, Some(file))),
+                    Some((page, _)) => file.add(&page.series).map(|bytes| (bytes, Some(file))),
                     None => file.finish().map(|bytes| (bytes, None)),
                 };
                 let (bytes, file) = query.compute(write).await?;
@@ -218,6 +219,7 @@ impl Export {
             ("hourmark-range", Some(json(&times))),
             ("hourmark-cut", cut.as_ref().map(json)),
             ("hourmark-as-of", is_local.then(|| json(&as_of))),
+            ("hourmark-overflowed", overflowed.as_ref().map(json)),
         ];
         let mut response = Response::new(Body::from_stream(parts));
         for (name, value) in headers.into_iter().filter_map(|(name, value)| Some((name, value?))) {
@@ -226,36 +228,63 @@ impl Export {
         Ok(response)
     }
 
+    fn scan(&self, periods: Spans, keep: Reduction) -> Scan {
+        Scan { routes: self.routes.clone(), ..Scan::new(self.apps.clone(), periods, keep) }.filtered(&self.filter)
+    }
+
     /// Asks each partition that will be read for next to nothing, so that one that cannot answer is a refusal.
     async fn reach(&self, query: &Query) -> Result<Vec<AsOf>, Error> {
         let apps = match self.apps.iter().any(|apps| apps.is_prefix) {
             true => vec![AppFilter { text: char::MAX.to_string(), is_prefix: true, part: String::new() }],
             false => self.apps.clone(),
         };
-        let periods = Periods(vec![QuarterHour(0)..QuarterHour::of(Hour(1))]);
-        Ok(query.run_scan(Scan { apps, periods, keep: Reduction::Totals }, &self.consistency).await?.1)
+        let scan = Scan { apps, ..self.scan(Spans(vec![Minute::all_of(Hour(0))]), Reduction::Totals) };
+        Ok(query.run_scan(scan, &self.consistency).await?.1)
     }
 
     /// Fails with [`Error::Undivided`] if the scan would: it reads the hours that periods begin or end within.
-    async fn plan(&self, query: &Query, window: Window) -> Result<Plan, Error> {
-        let whole = self.range.period(window);
+    async fn plan(&self, query: &Query, range: TimeRange, window: Resolution) -> Result<Plan, Error> {
+        let whole = range.period(window);
         let (periods, cut) = match self.step {
-            Some(step) => self.range.steps(step, window)?,
-            None if whole.is_empty() => (Periods(Vec::new()), self.range.cut(window)),
-            None => (Periods(vec![whole.clone()]), self.range.cut(window)),
+            Some(step) => range.steps(step, window)?,
+            None if whole.is_empty() => (Spans(Vec::new()), range.cut(window)),
+            None => (Spans(vec![whole.clone()]), range.cut(window)),
         };
-        let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
-        let mut firsts: Vec<_> =
-            borders.filter(|border| border.place() != 0).map(|border| QuarterHour::of(border.hour())).collect();
-        firsts.dedup();
-        for firsts in firsts.chunks(PERIODS_MAX) {
-            let periods = Periods(firsts.iter().map(|first| *first..QuarterHour(first.0 + 1)).collect());
-            query
-                .run_scan(Scan { apps: self.apps.clone(), periods, keep: Reduction::Totals }, &self.consistency)
-                .await?;
+        let probes = probes(&periods);
+        for probes in probes.chunks(PERIODS_MAX) {
+            query.run_scan(self.scan(Spans(probes.to_vec()), Reduction::Totals), &self.consistency).await?;
         }
         Ok(Plan { periods, times: Times::from(&whole), cut })
     }
+
+    /// Returns whether the apps had too many routes. `None` if the export is not about routes, or selects apps by prefix: finding
+    /// out could then take as long as the export.
+    async fn has_overflow(&self, query: &Query, hours: Range<Hour>) -> Result<Option<bool>, Error> {
+        let is_about_routes = self.routes == RouteFilter::Each || self.filter.route.is_some();
+        if !is_about_routes || self.apps.iter().any(|apps| apps.is_prefix) {
+            return Ok(None);
+        }
+        if hours.is_empty() {
+            return Ok(Some(false));
+        }
+        let period = Minute::of(hours.start)..Minute::of(hours.end);
+        let filter = EventFilter { route: Some(Route::other()), outcome: None };
+        let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Totals).filtered(&filter);
+        Ok(Some(query.run_scan(scan, &self.consistency).await?.0.has_overflow))
+    }
+}
+
+/// Returns one short period for each hour that `periods` divide, which needs windows as fine as they do. That is enough, because an
+/// hour has all of its minutes or quarters, or none.
+fn probes(periods: &Spans) -> Vec<Range<Minute>> {
+    let mut finest: BTreeMap<Hour, Resolution> = BTreeMap::new();
+    let borders = periods.0.iter().flat_map(|period| [period.start, period.end]);
+    for border in borders.filter(|border| border.place() != 0) {
+        let needed = if Minute::from(border.quarter()) == border { Resolution::Quarter } else { Resolution::Minute };
+        let window = finest.entry(border.hour()).or_insert(needed);
+        *window = needed.min(*window);
+    }
+    finest.into_iter().map(|(hour, window)| Minute::of(hour)..Minute(Minute::of(hour).0 + window.minutes())).collect()
 }
 
 fn json(value: &impl serde::Serialize) -> String {

@@ -8,9 +8,9 @@ mod csv;
 mod export;
 mod limited;
 mod prometheus;
-mod range;
 mod respond;
 mod series;
+mod shared;
 mod shortcut;
 #[cfg(test)]
 mod tests;
@@ -25,22 +25,22 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use axum::routing::get;
 use csv::Shape;
-use hourmark_model::domain::{AppId, Window};
+use hourmark_model::domain::{AppId, Resolution};
 use hourmark_model::format::{AppSelection, HourSelection, Token};
 use hourmark_query::Query;
-use hourmark_query::cache::responses::SerializedResponse;
+use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
-use hourmark_query::request::measures::{Measures, MeasuresText};
-use hourmark_query::request::time_range::{TimeRange, Times};
+use hourmark_query::request::measures::Measures;
+use hourmark_query::request::time_range::{RangeParameters, TimeRange, Times};
 use hourmark_query::request::{AppsParameters, Consistency, HourParameters, HoursParameters, SummaryParameters};
 use hourmark_query::response::hours_writer::HoursWriter;
 use hourmark_query::response::{AppResponse, AppsResponse, HourResponse, HoursResponse, SummaryResponse};
 use limited::Limited;
-use range::WithRange;
 use respond::NotFound;
-use respond::{Exchange, app_error_response, respond_with_hour, to_problem};
+use respond::{Exchange, Searched, app_error_response, respond_with_hour, to_problem};
 use serde::Deserialize;
+use shared::{Common, With};
 use shortcut::HourShortcut;
 use std::sync::Arc;
 use utoipa::OpenApi;
@@ -66,8 +66,8 @@ pub fn endpoints(query: Query) -> Endpoints {
     let shortcut = Arc::new(HourShortcut(query));
     let mut openapi = Api::openapi();
     let mut export_openapi = export::Api::openapi();
-    range::describe(&mut openapi);
-    range::describe(&mut export_openapi);
+    shared::describe(&mut openapi);
+    shared::describe(&mut export_openapi);
     describe_apps_by_parameter(&mut openapi);
     describe_headers(&mut openapi);
     openapi.merge(export_openapi);
@@ -114,14 +114,18 @@ fn describe_headers(openapi: &mut utoipa::openapi::OpenApi) {
         "`no-cache`: clients can cache the response, but must revalidate it with `If-None-Match`",
     );
     for operation in description::operations(openapi) {
-        operation.parameters.get_or_insert_default().push(RefOr::T(if_none_match.clone()));
+        // Generated clients depend on the order. The parameters that follow `after` were added later than this header.
+        let parameters = operation.parameters.get_or_insert_default();
+        let index = shared::position(parameters, "after") + 1;
+        parameters.insert(index, RefOr::T(if_none_match.clone()));
         for answer in description::answers(operation, &["200", "304"]) {
             answer.headers.insert("ETag".to_owned(), tag.clone());
             answer.headers.insert("Cache-Control".to_owned(), cache.clone());
         }
         for answer in description::answers(operation, &["200"]) {
-            answer.description += ". With `Accept: text/csv`, the response is CSV, and `next` and `as_of` are in the \
-                                   headers `Hourmark-Next` and `Hourmark-As-Of`";
+            answer.description += ". With `Accept: text/csv`, the response is CSV, and `next`, `as_of` and \
+                                   `overflowed` are in the headers `Hourmark-Next`, `Hourmark-As-Of` and \
+                                   `Hourmark-Overflowed`";
         }
     }
 }
@@ -201,19 +205,19 @@ async fn hour(
         let (app, hour) = (app(&caller, path.app_id, parameters.app_id)?, request::parse_hour(&path.hour)?);
         request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        Ok((app, hour, parameters.q, consistency))
+        let outcome = request::parse_outcome(parameters.outcome.as_deref())?;
+        Ok((HourKey { app, hour, quantiles: parameters.q, outcome }, consistency))
     };
     match parse() {
-        Ok((app, hour, quantiles, consistency)) => {
-            respond_with_hour(&query, &headers, app, hour, quantiles, &consistency).await
-        }
+        Ok((key, consistency)) => respond_with_hour(&query, &headers, key, &consistency).await,
         Err(problem) => Exchange::begin(&query, &headers).finish(Err(problem)),
     }
 }
 
 /// Lists the hourly rollups of an app in a time range.
 ///
-/// The result is paginated, oldest hour first. Hours without events are omitted.
+/// The result is paginated, oldest hour first. Hours without events, or without events of the selected `outcome`, are
+/// omitted.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/hours",
@@ -236,7 +240,7 @@ async fn hours(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let WithRange::<HoursParameters> { range, others: parameters } = read_parameters(&uri)?;
+        let With::<RangeParameters, HoursParameters> { shared: range, others: parameters } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, parameters.app_id)?;
         let asked = TimeRange::parse(&range, query.conditions().now())?;
         let mut range = asked.hours();
@@ -248,17 +252,20 @@ async fn hours(
         let limit = request::parse_limit(parameters.limit.as_deref(), usual, request::HOURS_MAX)?;
         let quantiles = request::parse_quantiles(parameters.q.as_deref())?;
         let consistency = consistency(&query, parameters.consistency.as_deref(), parameters.after.as_deref())?;
-        let writer = HoursWriter::new(&app, quantiles, asked.cut(Window::Hour), &query.settings().sketch);
+        let writer = HoursWriter::new(&app, quantiles, asked.cut(Resolution::Hour), &query.settings().sketch);
+        let writer = writer.with_outcome(request::parse_outcome(parameters.outcome.as_deref())?);
         let selection = HourSelection { app: app.clone(), hours: range, hours_max: limit };
         match query.hours(selection, &consistency, writer).await {
             Ok((answer, as_of)) => exchange.respond(answer, Shape::Hours, as_of.as_ref()).await,
-            Err(error) => Ok(app_error_response(error, &app, None)),
+            Err(error) => Ok(app_error_response(error, &app, Searched::default())),
         }
     };
     exchange.finish(response.await)
 }
 
 /// Merges an app's events in a time range into one rollup.
+///
+/// The range is exact to the minute if both its ends still have minutes. Otherwise, it is rounded, and `cut` says how.
 #[utoipa::path(
     get,
     path = "/v1/apps/{app_id}/summary",
@@ -281,34 +288,43 @@ async fn summary(
 ) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let WithRange::<SummaryParameters> { range, others: given } = read_parameters(&uri)?;
+        let With::<Common, SummaryParameters> { shared, others: given } = read_parameters(&uri)?;
         let app = app(&caller, app_path(path)?, given.app_id)?;
-        let range = TimeRange::parse(&range, query.conditions().now())?;
+        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let (before, range) = range.with_earlier(given.compare.as_deref())?;
-        let requested = MeasuresText {
-            q: given.q.as_deref(),
-            below: given.below.as_deref(),
-            apdex: given.apdex.as_deref(),
-            slo: given.slo.as_deref(),
-        };
-        let measures = Measures::parse(requested, &query.settings().sketch)?;
+        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let ask = async |window| {
-            let (summary, is_known, as_of) = query.summary(&app, range.period(window), &consistency).await?;
+            let (summary, is_known, as_of) = query.summary(&app, range.period(window), &filter, &consistency).await?;
+            let mut has_overflow = summary.has_overflow;
             if summary.hours == 0 {
-                return Ok(Err(app_error_response(Error::NoEvents { is_known, as_of }, &app, range.cut(window))));
+                let searched = Searched { filter: filter.clone(), cut: range.cut(window), has_overflow };
+                return Ok(Err(app_error_response(Error::NoEvents { is_known, as_of }, &app, searched)));
             }
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
-                let (earlier, ..) = query.summary(&app, period, &consistency).await?;
+                let (earlier, ..) = query.summary(&app, period, &filter, &consistency).await?;
                 change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup));
+                has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(window));
-            let (app_id, hours, measured) = (app.to_string(), summary.hours, measures.of(&summary.rollup));
-            let (compared, cut) = (compared.as_ref().map(Times::from), range.cut_with(before.as_ref(), window));
-            Ok(Ok((SummaryResponse { app_id, from, to, hours, measured, change, compared, cut, as_of: None }, as_of)))
+            let answer = SummaryResponse {
+                app_id: app.to_string(),
+                from,
+                to,
+                hours: summary.hours,
+                measured: measures.of(&summary.rollup),
+                overflowed: filter.route.is_some().then_some(has_overflow),
+                change,
+                compared: compared.as_ref().map(Times::from),
+                cut: range.cut_with(before.as_ref(), window),
+                as_of: None,
+            };
+            Ok(Ok((answer, as_of)))
         };
-        let (answer, as_of) = match query.in_windows(ask).await.map_err(|error| to_problem(&error))? {
+        let found = query.in_finest(&range, before.as_ref(), ask).await;
+        let (answer, as_of) = match found.map_err(|error| to_problem(&error))? {
             Ok(found) => found,
             Err(no_events) => return Ok(no_events),
         };

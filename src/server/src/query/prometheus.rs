@@ -22,7 +22,7 @@ use form::Form;
 use hourmark_auth::Scope;
 use hourmark_query::Query;
 use hourmark_query::error::Error;
-use hourmark_query::promql::{DISTRIBUTION, METRICS};
+use hourmark_query::promql::{DISTRIBUTION, METRICS, REQUEST_METRICS};
 use hourmark_query::request::Consistency;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -101,6 +101,7 @@ fn metadata(form: &Form) -> Result<String, Error> {
     let distribution =
         (DISTRIBUTION, "gaugehistogram", "Distribution of the response times in the window, for histogram_quantile.");
     let all = METRICS.iter().map(|metric| (metric.name, metric.type_name(), metric.help)).chain([distribution]);
+    let all = all.chain(REQUEST_METRICS.iter().map(|metric| (metric.name, metric.type_name(), metric.help)));
     let wanted = all.filter(|(name, ..)| form.get("metric").is_none_or(|wanted| wanted == *name));
     let described =
         wanted.map(|(name, kind, help)| (name.to_owned(), json!([{"type": kind, "help": help, "unit": ""}])));

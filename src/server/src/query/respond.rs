@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::{AppId, OutcomeKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::{HourKey, SerializedResponse};
 use hourmark_query::error::{Error, InvalidParameter};
@@ -14,6 +14,7 @@ use hourmark_query::promql::PromqlError;
 use hourmark_query::request::time_range::{Cut, Times};
 use hourmark_query::request::{Consistency, parse_quantiles};
 use hourmark_query::response::{AsOf, HourResponse};
+use hourmark_query::scan::EventFilter;
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -70,7 +71,7 @@ impl<'a> Exchange<'a> {
         })
     }
 
-    /// A table has no place for `next` and `as_of`, so they are headers.
+    /// A table has no place for `next`, `as_of` and `overflowed`, so they are headers.
     async fn respond_csv(
         &self,
         json: Bytes,
@@ -79,14 +80,20 @@ impl<'a> Exchange<'a> {
     ) -> Result<Response, Problem> {
         let json = self.query.count_response(json).map_err(|error| to_problem(&error))?;
         let convert = move || {
-            let Table { bytes, next } = Table::of(&json, shape).expect("answers have their shape");
+            let Table { bytes, next, overflowed } = Table::of(&json, shape).expect("answers have their shape");
             let hash = xxh3_128(&bytes);
-            (SerializedResponse::new(bytes, hash), next)
+            (SerializedResponse::new(bytes, hash), next, overflowed)
         };
-        let (answer, next) = self.query.compute(convert).await;
+        let (answer, next, overflowed) = self.query.compute(convert).await;
         let mut response = self.tagged(answer, false, "text/csv; charset=utf-8", |answer| answer.body())?;
         let as_of = as_of.map(|as_of| serde_json::to_string(as_of).expect("numbers always serialize"));
-        for (name, value) in [("vary", Some("accept".to_owned())), ("hourmark-next", next), ("hourmark-as-of", as_of)] {
+        let headers = [
+            ("vary", Some("accept".to_owned())),
+            ("hourmark-next", next),
+            ("hourmark-as-of", as_of),
+            ("hourmark-overflowed", overflowed.map(|overflowed| overflowed.to_string())),
+        ];
+        for (name, value) in headers {
             if let Some(value) = value {
                 response.headers_mut().insert(name, value.try_into().expect("cursors and numbers are ASCII"));
             }
@@ -134,28 +141,32 @@ impl<'a> Exchange<'a> {
     }
 }
 
-/// Answers a question for one hour. `quantiles`: the parameter `q` as the client wrote it, which must be valid.
+/// Responds to a query for one hour. The quantiles of `key` must be valid.
 pub async fn respond_with_hour(
     query: &Query,
     headers: &HeaderMap,
-    app: AppId,
-    hour: Hour,
-    quantiles: Option<String>,
+    key: HourKey,
     consistency: &Consistency,
 ) -> Response {
     let exchange = Exchange::begin(query, headers);
     let response = async {
-        let (row, as_of) = match query.hour(&app, hour, consistency).await {
+        let (row, as_of) = match query.hour(&key.app, key.hour, consistency).await {
             Ok(found) => found,
-            Err(error) => return Ok(app_error_response(error, &app, None)),
+            Err(error) => return Ok(app_error_response(error, &key.app, Searched::default())),
         };
-        let key = HourKey { app, hour, quantiles };
         let answer = match query.response_cache().get(&key, row.version) {
             Some(answer) => answer,
             None => {
-                let (sketch, rollup) = (&query.settings().sketch, &row.stored.rollup);
+                let only = key.outcome.map(|kind| row.stored.rollup.only(kind).unwrap_or_default());
+                let rollup = only.as_ref().unwrap_or(&row.stored.rollup);
+                if rollup.count() == 0 {
+                    let filter = EventFilter { route: None, outcome: key.outcome };
+                    let searched = Searched { filter, ..Searched::default() };
+                    return Ok(app_error_response(Error::NoEvents { is_known: true, as_of }, &key.app, searched));
+                }
                 let quantiles = parse_quantiles(key.quantiles.as_deref())?;
-                let answer = HourResponse::new(&key.app, hour, row.version, rollup, &quantiles, sketch);
+                let answer =
+                    HourResponse::new(&key.app, key.hour, row.version, rollup, &quantiles, &query.settings().sketch);
                 let answer = SerializedResponse::of(&answer);
                 query.response_cache().put(key, row.version, &answer);
                 answer
@@ -166,20 +177,47 @@ pub async fn respond_with_hour(
     exchange.finish(response.await)
 }
 
-/// The refusal of a question about one app. `cut`: if another range was read than was asked for.
-pub fn app_error_response(error: Error, app: &AppId, cut: Option<Cut>) -> Response {
+/// What a query about one app has read, to explain why it found no events.
+#[derive(Default)]
+pub struct Searched {
+    /// The events that it selected.
+    pub filter: EventFilter,
+    /// Set if the time range was rounded.
+    pub cut: Option<Cut>,
+    /// Whether events of the selected route may count in [`Route::OTHER`].
+    pub has_overflow: bool,
+}
+
+/// Returns the error response to a query about one app.
+pub fn app_error_response(error: Error, app: &AppId, searched: Searched) -> Response {
     let Error::NoEvents { is_known, as_of } = error else { return to_problem(&error).into_response() };
-    let app = app.as_str();
-    let mut detail = match (&as_of, is_known) {
-        (None, false) => format!("no events for app {app:?}"),
-        (None, true) => format!("no events for app {app:?} in this time range"),
-        (Some(_), _) => format!(
-            "this node has not stored any events for app {app:?}{} yet: use the default consistency, or pass the \
-             token of a write as `after` to wait for that write",
-            if is_known { " in this time range" } else { "" }
+    let mut events = format!("events for app {:?}", app.as_str());
+    if is_known {
+        events.insert_str(
+            0,
+            match searched.filter.outcome {
+                None => "",
+                Some(OutcomeKind::Ok) => "successful ",
+                Some(OutcomeKind::Error) => "failed ",
+            },
+        );
+        if let Some(route) = &searched.filter.route {
+            events += &format!(" and route {:?}", route.as_str());
+        }
+        events += " in this time range";
+    }
+    let mut detail = match &as_of {
+        None => format!("no {events}"),
+        Some(_) => format!(
+            "this node has not stored any {events} yet: use the default consistency, or pass the token of a write as \
+             `after` to wait for that write"
         ),
     };
-    if let Some(Cut { answered: Times { from, to }, window, .. }) = cut.filter(|_| is_known) {
+    if searched.has_overflow {
+        detail += &format!("; the app had too many routes, so the events may count in the route {:?}", Route::OTHER);
+    }
+    if let Some(Cut { answered: Times { from, to }, window, .. }) = searched.cut.filter(|_| is_known) {
+        let window = if window == Resolution::Hour { "1h".to_owned() } else { format!("{}m", window.minutes()) };
         detail += &match from == to {
             true => format!("; the resolution is {window}, and no window starts in this range: use a wider range"),
             false => format!("; the range was rounded to {window} windows, from {from} to {to}"),

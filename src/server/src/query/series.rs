@@ -2,17 +2,20 @@
 
 use super::csv::Shape;
 use super::limited::Limited;
-use super::range::WithRange;
 use super::respond::{Exchange, to_problem};
+use super::shared::{Common, With};
 use super::{app, consistency};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
+use hourmark_model::domain::Resolution;
 use hourmark_model::format::AppFilter;
+use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
+use hourmark_query::error::InvalidParameter;
 use hourmark_query::request;
-use hourmark_query::request::measures::{Measures, MeasuresText};
+use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::{Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::overview::{Point, SeriesResponse};
@@ -34,22 +37,13 @@ pub struct SeriesParameters {
     pub prefix: Option<String>,
     /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
     pub contains: Option<String>,
-    /// The interval between points: `hour` (default), `day`, `week` (starting on Monday), `month`, or `15m` if
-    /// 15-minute resolution is enabled. A range can have up to 2500 steps.
-    #[param(pattern = "^(15m|hour|day|week|month)$")]
+    /// The interval between points: `1m`, `5m`, `15m`, `hour` (default), `day`, `week` (starting on Monday) or `month`.
+    /// `1m` and `5m` require minutes, and `15m` requires minutes or 15-minute windows. A range can have up to 2500 steps.
+    #[param(pattern = "^(1m|5m|15m|hour|day|week|month)$")]
     pub step: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// Count the events that took less than this number of milliseconds.
-    #[param(example = "300")]
-    pub below: Option<String>,
-    /// Compute the Apdex score for this target, in milliseconds.
-    #[param(example = "300")]
-    pub apdex: Option<String>,
-    /// Compute the error budget for this objective, such as `0.999` or `99.9`: the fraction of events that should be
-    /// faster than `below`.
-    pub slo: Option<String>,
     /// The read consistency: `linearizable` (default) or `local`.
     #[param(value_type = Option<ConsistencyName>)]
     pub consistency: Option<String>,
@@ -60,7 +54,8 @@ pub struct SeriesParameters {
 
 /// Returns a time series of one app, or of several apps merged.
 ///
-/// The series has one point per step. Days, weeks and months follow the time zone `tz`.
+/// The series has one point per step. Days, weeks and months follow the time zone `tz`. A series that is built from
+/// minutes starts after the last hour that has none, and `cut` says so.
 #[utoipa::path(
     get,
     path = "/v1/series",
@@ -76,35 +71,37 @@ pub struct SeriesParameters {
 pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let WithRange::<SeriesParameters> { range, others: given } = read_parameters(&uri)?;
-        let range = TimeRange::parse(&range, query.conditions().now())?;
+        let With::<Common, SeriesParameters> { shared, others: given } = read_parameters(&uri)?;
+        let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let range = range.or_last(Duration::from_hours(24)).or_until_now();
-        let step = Step::parse(given.step.as_deref().unwrap_or("hour"), query.conditions().window())?;
-        let requested = MeasuresText {
-            q: given.q.as_deref(),
-            below: given.below.as_deref(),
-            apdex: given.apdex.as_deref(),
-            slo: given.slo.as_deref(),
-        };
-        let measures = Measures::parse(requested, &query.settings().sketch)?;
+        let step = step(&query, given.step.as_deref().unwrap_or("hour"))?;
+        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
-        let ask = async |window| {
-            let (periods, cut) = range.steps(step, window)?;
-            let scan = Scan { apps: apps.clone(), periods: periods.clone(), keep: Reduction::Totals };
-            Ok((query.run_scan(scan, &consistency).await?, periods, Times::from(&range.period(window)), cut))
+        let ask = async |covered: TimeRange, window: Resolution| {
+            let (periods, cut) = covered.steps(step, window)?;
+            let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
+            Ok((query.run_scan(scan, &consistency).await?, periods, Times::from(&covered.period(window)), cut))
         };
-        let ((found, as_of), periods, times, cut) = query.in_windows(ask).await.map_err(|error| to_problem(&error))?;
+        let ((found, as_of), periods, times, cut) =
+            query.in_steps(&range, step, ask).await.map_err(|error| to_problem(&error))?;
+        let overflowed = filter.route.is_some().then_some(found.has_overflow);
         let write = move || {
             let points = found.totals.iter().filter_map(|(place, rollup)| {
                 Some(Point { times: Times::from(periods.0.get(*place)?), measured: measures.of(rollup) })
             });
-            SerializedResponse::of(&SeriesResponse { times, points: points.collect(), cut, as_of: None })
+            SerializedResponse::of(&SeriesResponse { times, points: points.collect(), overflowed, cut, as_of: None })
         };
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(query.compute(write).await, Shape::Series, as_of.as_ref()).await
     };
     exchange.finish(response.await)
+}
+
+/// Reads `step`, which the cluster's settings must support.
+pub fn step(query: &Query, text: &str) -> Result<Step, InvalidParameter> {
+    Step::parse(text, query.conditions().window(), query.conditions().minutes_from())
 }
 
 /// The apps that `app_id`, or `prefix` and `contains`, select of those that the caller's key is for.

@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::Token;
 use hourmark_query::Query;
+use hourmark_query::cache::responses::HourKey;
 use hourmark_query::request::{Consistency, parse_app};
 
 /// Takes `/v1/apps/{app_id}/hours/{hour}` without escapes and with no other parameter than `consistency`.
@@ -24,7 +25,8 @@ impl Shortcut for HourShortcut {
         // The router words the refusal.
         Caller::of(request.extensions()).0.check_app(app.as_str()).ok()?;
         let (query, headers) = (self.0.clone(), std::mem::take(request.headers_mut()));
-        Some(async move { respond_with_hour(&query, &headers, app, hour, None, &consistency).await }.boxed())
+        let key = HourKey { app, hour, quantiles: None, outcome: None };
+        Some(async move { respond_with_hour(&query, &headers, key, &consistency).await }.boxed())
     }
 }
 
@@ -60,6 +62,7 @@ mod tests {
         for (path, parameters) in [
             (path, Some("")),
             (path, Some("q=0.5")),
+            (path, Some("outcome=error")),
             (path, Some("consistency=local&after=0.7")),
             (path, Some("consistency=loca%6C")),
             ("/v1/apps/check%20out/hours/2026-11-22T20", None),

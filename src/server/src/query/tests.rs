@@ -1,5 +1,6 @@
 //! Answers and refusals as clients see them, through the router.
 
+mod breakdowns;
 mod limits;
 mod scans;
 
@@ -69,7 +70,7 @@ async fn an_open_hours_answer_includes_stored_and_open_events() {
                 {"q": 0.0, "value_ms": 0.75, "low_ms": 0.75, "high_ms": 0.75},
                 {"q": 1.0, "value_ms": 812.003, "low_ms": 812.003, "high_ms": 812.003}
             ],
-            "relative_accuracy": 0.01
+            "relative_accuracy": 0.01, "error_count": null, "error_rate": null, "outcome_count": null, "statuses": null
         })
     );
     let default = ask(&fake.router(), "/v1/apps/checkout/hours/2026-11-22T20").await.json();

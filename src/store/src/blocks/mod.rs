@@ -1,4 +1,6 @@
-//! Reads the rollups in the row store, where neighbouring hours of an app are kept together in a [`Block`]. All calls block.
+//! Reads the rollups in the row store, where neighbouring hours of a series are kept together in a [`Block`]. All calls block.
+//!
+//! Everything here says "hour" for a window of any [series](crate::rows::series), also for a minute.
 //!
 //! **An hour is in the first block whose key is not below it, or nowhere.** Hours move between blocks while others read
 //! ([`crate::blocks::packing`]), but this holds at every moment. So each block is looked up afresh, from the first hour that is still
@@ -10,14 +12,15 @@ use super::error::{Error, damaged};
 use super::rows::{Row, RowStore};
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
+use crate::rows::series::Series;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::Hour;
 use hourmark_model::format;
 use hourmark_model::format::{Block, StoredRollup, Unpacked};
 use std::ops::{ControlFlow, Range};
 
-/// An app and an hour. Ordered like the keys of their rows.
-pub type AppHour = (AppId, Hour);
+/// A series and one of its windows. Ordered like the keys of their rows.
+pub type SeriesWindow = (Series, Hour);
 
 /// Rollups that [`Blocks::page`] reads at least, if there are so many.
 const PAGE_ROLLUPS: usize = 1024;
@@ -34,63 +37,65 @@ pub struct Blocks<'a> {
 }
 
 impl Blocks<'_> {
-    /// The first block of any app with `from <= suffix < to`.
-    pub fn first_in(&self, from: &[u8], to: &[u8]) -> Result<Option<(AppId, Block)>, Error> {
+    /// The first block of any series with `from <= suffix < to`.
+    pub fn first_in(&self, from: &[u8], to: &[u8]) -> Result<Option<(Series, Block)>, Error> {
         self.rows.scan(&self.key(from), &self.key(to), 1)?.pop().map(|row| self.decode(row)).transpose()
     }
 
-    /// The first block of any app that ends after `place`; without one, the first of all.
-    pub fn first_after(&self, place: Option<&AppHour>) -> Result<Option<(AppId, Block)>, Error> {
-        let from =
-            place.map_or(vec![RowKind::Rollup as u8], |(app, hour)| [keys::rollup(app, *hour), vec![0]].concat());
-        self.first_in(&from, &[RowKind::Rollup as u8 + 1])
+    /// The first block of any series that ends after `place`; without one, the first of all.
+    pub fn first_after(&self, place: Option<&SeriesWindow>) -> Result<Option<(Series, Block)>, Error> {
+        let from = place.map_or(vec![RowKind::Rollup as u8], |(series, hour)| [series.suffix(*hour), vec![0]].concat());
+        // Other kinds of rows lie between the apps and their breakdowns.
+        let app = if from[..] < keys::APPS_END[..] { self.first_in(&from, &keys::APPS_END)? } else { None };
+        let breakdown = || self.first_in(&from.max(vec![RowKind::LabelHours as u8]), &[RowKind::Minutes as u8 + 1]);
+        app.map_or_else(breakdown, |app| Ok(Some(app)))
     }
 
-    /// The block that has `hour`, if any has: the app's first one that ends with it or later.
-    pub fn at(&self, app: &AppId, hour: Hour) -> Result<Option<Block>, Error> {
-        Ok(self.first_in(&keys::rollup(app, hour), &keys::app_end(app.as_str()))?.map(|(_, block)| block))
+    /// The block that has `hour`, if any has: the series' first one that ends with it or later.
+    pub fn at(&self, series: &Series, hour: Hour) -> Result<Option<Block>, Error> {
+        Ok(self.first_in(&series.suffix(hour), &series.end())?.map(|(_, block)| block))
     }
 
-    /// The app's last block that ends before `end`; without one, its very last.
-    pub fn before(&self, app: &AppId, end: Option<Hour>) -> Result<Option<Block>, Error> {
-        let to = end.map_or_else(|| keys::app_end(app.as_str()), |end| keys::rollup(app, end));
-        let row = self.rows.last(&self.key(&keys::app_prefix(app.as_str())), &self.key(&to))?;
+    /// The series' last block that ends before `end`; without one, its very last.
+    pub fn before(&self, series: &Series, end: Option<Hour>) -> Result<Option<Block>, Error> {
+        let to = end.map_or_else(|| series.end(), |end| series.suffix(end));
+        let row = self.rows.last(&self.key(series.key()), &self.key(&to))?;
         row.map(|row| Ok(self.decode(row)?.1)).transpose()
     }
 
     /// The rollups of those of `hours` (ascending) that have one. Reads only the blocks that they can be in.
-    pub fn find(&self, app: &AppId, mut hours: &[Hour]) -> Result<Vec<(Hour, StoredRollup)>, Error> {
+    pub fn find(&self, series: &Series, mut hours: &[Hour]) -> Result<Vec<(Hour, StoredRollup)>, Error> {
         let mut found = Vec::new();
         while let Some(first) = hours.first()
-            && let Some(block) = self.at(app, *first)?
+            && let Some(block) = self.at(series, *first)?
         {
             let here;
             (here, hours) = hours.split_at(hours.partition_point(|hour| *hour <= block.last()));
             if here.last() < Some(&block.first()) {
                 continue;
             }
-            for (hour, encoded) in self.unpack(app, &block)?.hours_from(*first) {
+            for (hour, encoded) in self.unpack(series, &block)?.hours_from(*first) {
                 if here.binary_search(&hour).is_ok() {
-                    found.push((hour, self.checked(app, hour, encoded.decode())?));
+                    found.push((hour, self.checked(series, hour, encoded.decode())?));
                 }
             }
         }
         Ok(found)
     }
 
-    /// Calls `each` for an app's rollups in a range, oldest first, until it breaks.
+    /// Calls `each` for a series' rollups in a range, oldest first, until it breaks.
     pub fn visit(
         &self,
-        app: &AppId,
+        series: &Series,
         mut hours: Range<Hour>,
         mut each: impl FnMut(Hour, StoredRollup) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, Error> {
         while !hours.is_empty()
-            && let Some(block) = self.at(app, hours.start)?.filter(|block| block.first() < hours.end)
+            && let Some(block) = self.at(series, hours.start)?.filter(|block| block.first() < hours.end)
         {
-            let unpacked = self.unpack(app, &block)?;
+            let unpacked = self.unpack(series, &block)?;
             for (hour, encoded) in unpacked.hours_from(hours.start).take_while(|(hour, _)| *hour < hours.end) {
-                if each(hour, self.checked(app, hour, encoded.decode())?).is_break() {
+                if each(hour, self.checked(series, hour, encoded.decode())?).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
             }
@@ -99,17 +104,17 @@ impl Blocks<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// The next rollups of all apps after `place`, in order; none at the end.
-    pub fn page(&self, mut place: Option<AppHour>) -> Result<Vec<(AppHour, StoredRollup)>, Error> {
+    /// The next rollups of all series after `place`, in order; none at the end.
+    pub fn page(&self, mut place: Option<SeriesWindow>) -> Result<Vec<(SeriesWindow, StoredRollup)>, Error> {
         let mut page = Vec::new();
         while page.len() < PAGE_ROLLUPS
-            && let Some((app, block)) = self.first_after(place.as_ref())?
+            && let Some((series, block)) = self.first_after(place.as_ref())?
         {
-            let first = place.filter(|(before, _)| *before == app).map_or(Hour(0), |(_, hour)| Hour(hour.0 + 1));
-            for (hour, encoded) in self.unpack(&app, &block)?.hours_from(first) {
-                page.push(((app.clone(), hour), self.checked(&app, hour, encoded.decode())?));
+            let first = place.filter(|(before, _)| *before == series).map_or(Hour(0), |(_, hour)| Hour(hour.0 + 1));
+            for (hour, encoded) in self.unpack(&series, &block)?.hours_from(first) {
+                page.push(((series.clone(), hour), self.checked(&series, hour, encoded.decode())?));
             }
-            place = Some((app, block.last()));
+            place = Some((series, block.last()));
         }
         Ok(page)
     }
@@ -119,21 +124,20 @@ impl Blocks<'_> {
         keys::key(self.partition, self.generation, suffix)
     }
 
-    /// Reads the body of one of the app's blocks.
-    pub fn unpack(&self, app: &AppId, block: &Block) -> Result<Unpacked, Error> {
-        self.checked(app, block.last(), block.unpack())
+    /// Reads the body of one of the series' blocks.
+    pub fn unpack(&self, series: &Series, block: &Block) -> Result<Unpacked, Error> {
+        self.checked(series, block.last(), block.unpack())
     }
 
     /// Takes bytes that cannot be read for damage at this hour.
-    pub fn checked<T>(&self, app: &AppId, hour: Hour, read: Result<T, format::Error>) -> Result<T, Error> {
-        read.map_err(|error| damaged(self.partition, &keys::rollup(app, hour), error))
+    pub fn checked<T>(&self, series: &Series, hour: Hour, read: Result<T, format::Error>) -> Result<T, Error> {
+        read.map_err(|error| damaged(self.partition, &series.suffix(hour), error))
     }
 
-    fn decode(&self, (key, value): Row) -> Result<(AppId, Block), Error> {
-        let split = keys::split(&key).and_then(|(_, suffix)| keys::split_rollup(suffix));
-        let split = split.and_then(|(app, last)| Some((AppId::new(app).ok()?, last)));
-        let (app, last) = split.ok_or_else(|| damaged(self.partition, &key, "key"))?;
-        let block = self.checked(&app, last, Block::decode(last, value))?;
-        Ok((app, block))
+    fn decode(&self, (key, value): Row) -> Result<(Series, Block), Error> {
+        let split = keys::split(&key).and_then(|(_, suffix)| Series::split(suffix));
+        let (series, last) = split.ok_or_else(|| damaged(self.partition, &key, "key"))?;
+        let block = self.checked(&series, last, Block::decode(last, value))?;
+        Ok((series, block))
     }
 }

@@ -6,10 +6,11 @@
 //! A batch is right only for the blocks that it was made from. Until it is applied nobody else may change them, and they must be
 //! durable, so that a full disk cannot take them back.
 
-use super::{AppHour, Blocks};
+use super::{Blocks, SeriesWindow};
 use crate::error::Error;
-use crate::rows::{RowBatch, keys};
-use hourmark_model::domain::{AppId, Hour};
+use crate::rows::RowBatch;
+use crate::rows::series::Series;
+use hourmark_model::domain::Hour;
 use hourmark_model::format::{Block, StoredRollup, Unpacked};
 
 /// Blocks before a changed one that are joined with it: the hour that was running last, and the block before that.
@@ -29,26 +30,26 @@ pub struct Packing<'a> {
 }
 
 impl Packing<'_> {
-    /// Puts an app's changed rollups, ascending by hour, into its blocks. At most once for each app and batch.
-    pub fn put(&mut self, app: &AppId, mut changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
+    /// Puts a series' changed rollups, ascending by hour, into its blocks. At most once for each series and batch.
+    pub fn put(&mut self, series: &Series, mut changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
         // Blocks up to this hour are replaced in the batch already.
         let mut done = None;
         while let Some(&(first, stored)) = changed.first() {
-            let block = self.blocks.at(app, first)?;
+            let block = self.blocks.at(series, first)?;
             let last = block.as_ref().map(Block::last);
             let here;
             (here, changed) =
                 changed.split_at(changed.partition_point(|(hour, _)| last.is_none_or(|last| *hour <= last)));
             let is_alone = block.as_ref().is_some_and(|block| (block.first(), block.last()) == (first, first));
             if is_alone && self.running == Some(first) {
-                self.batch.put(self.key(app, first), stored.encode().into());
+                self.batch.put(self.key(series, first), stored.encode().into());
             } else {
                 let mut old = match block.as_ref().is_some_and(Block::is_full) {
                     true => Vec::new(),
-                    false => self.unfilled_before(app, first, done)?,
+                    false => self.unfilled_before(series, first, done)?,
                 };
                 old.extend(block);
-                self.replace(app, &old, here)?;
+                self.replace(series, &old, here)?;
             }
             done = last;
         }
@@ -56,13 +57,13 @@ impl Packing<'_> {
     }
 
     /// Joins neighbours that are not full, among some blocks after `place`. Returns where to go on, `None` at the end.
-    pub fn join_some(&mut self, mut place: Option<AppHour>) -> Result<Option<AppHour>, Error> {
+    pub fn join_some(&mut self, mut place: Option<SeriesWindow>) -> Result<Option<SeriesWindow>, Error> {
         let mut read = Vec::new();
         while read.len() < STEP_BLOCKS
-            && let Some((app, block)) = self.blocks.first_after(place.as_ref())?
+            && let Some((series, block)) = self.blocks.first_after(place.as_ref())?
         {
-            place = Some((app.clone(), block.last()));
-            read.push((app, block));
+            place = Some((series.clone(), block.last()));
+            read.push((series, block));
         }
         let running = self.running;
         let may_join = |block: &Block| !block.is_full() && Some(block.last()) != running;
@@ -75,12 +76,12 @@ impl Packing<'_> {
         Ok(place.filter(|_| read.len() == STEP_BLOCKS))
     }
 
-    /// Replaces neighbouring blocks of an app by ones that have the `changed` rollups, too. No other block may lie among these hours.
-    pub fn replace(&mut self, app: &AppId, old: &[Block], changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
+    /// Replaces neighbouring blocks of a series by ones that have the `changed` rollups, too. No other block may lie among these hours.
+    pub fn replace(&mut self, series: &Series, old: &[Block], changed: &[(Hour, &StoredRollup)]) -> Result<(), Error> {
         let (mut all, mut changed) = (Unpacked::default(), changed.iter().peekable());
         let mut from = Hour(0);
         for block in old {
-            for (hour, encoded) in self.blocks.unpack(app, block)?.hours_from(from) {
+            for (hour, encoded) in self.blocks.unpack(series, block)?.hours_from(from) {
                 while let Some((before, stored)) = changed.next_if(|(changed, _)| *changed < hour) {
                     all.push(*before, stored);
                 }
@@ -88,7 +89,7 @@ impl Packing<'_> {
                     Some((_, stored)) => all.push(hour, stored),
                     // An hour that was alone has its values in nanoseconds, and gets shorter by being encoded again.
                     None if block.first() == block.last() => {
-                        all.push(hour, &self.blocks.checked(app, hour, encoded.decode())?);
+                        all.push(hour, &self.blocks.checked(series, hour, encoded.decode())?);
                     }
                     None => all.push_encoded(hour, encoded),
                 }
@@ -96,45 +97,45 @@ impl Packing<'_> {
             from = Hour(block.last().0.saturating_add(1));
         }
         changed.for_each(|(hour, stored)| all.push(*hour, stored));
-        self.exchange(app, old, &all)
+        self.exchange(series, old, &all)
     }
 
-    /// Takes rollups out of one of an app's blocks.
+    /// Takes rollups out of one of a series' blocks.
     pub fn remove(
         &mut self,
-        app: &AppId,
+        series: &Series,
         block: &Block,
         goes: impl Fn(Hour, &StoredRollup) -> bool,
     ) -> Result<(), Error> {
         let (mut rest, mut has_changed) = (Unpacked::default(), false);
-        for (hour, encoded) in self.blocks.unpack(app, block)?.hours_from(Hour(0)) {
-            match goes(hour, &self.blocks.checked(app, hour, encoded.decode())?) {
+        for (hour, encoded) in self.blocks.unpack(series, block)?.hours_from(Hour(0)) {
+            match goes(hour, &self.blocks.checked(series, hour, encoded.decode())?) {
                 true => has_changed = true,
                 false => rest.push_encoded(hour, encoded),
             }
         }
-        if has_changed { self.exchange(app, std::slice::from_ref(block), &rest) } else { Ok(()) }
+        if has_changed { self.exchange(series, std::slice::from_ref(block), &rest) } else { Ok(()) }
     }
 
     /// Puts blocks of these hours in the place of the old ones.
-    fn exchange(&mut self, app: &AppId, old: &[Block], hours: &Unpacked) -> Result<(), Error> {
-        let new = self.blocks.checked(app, old.last().map_or(Hour(0), Block::last), hours.pack(self.running))?;
+    fn exchange(&mut self, series: &Series, old: &[Block], hours: &Unpacked) -> Result<(), Error> {
+        let new = self.blocks.checked(series, old.last().map_or(Hour(0), Block::last), hours.pack(self.running))?;
         let is_gone = |hour: &Hour| new.binary_search_by_key(hour, |(last, _)| *last).is_err();
         let gone: Vec<Hour> = old.iter().rev().map(Block::last).filter(is_gone).collect();
         for (last, value) in new {
-            self.batch.put(self.key(app, last), value);
+            self.batch.put(self.key(series, last), value);
         }
         for last in gone {
-            self.batch.remove(self.key(app, last));
+            self.batch.remove(self.key(series, last));
         }
         Ok(())
     }
 
     /// The blocks right before `hour` and after `done` that are not full, ascending.
-    fn unfilled_before(&self, app: &AppId, mut hour: Hour, done: Option<Hour>) -> Result<Vec<Block>, Error> {
+    fn unfilled_before(&self, series: &Series, mut hour: Hour, done: Option<Hour>) -> Result<Vec<Block>, Error> {
         let mut found = Vec::new();
         while found.len() < JOINED_MAX
-            && let Some(block) = self.blocks.before(app, Some(hour))?
+            && let Some(block) = self.blocks.before(series, Some(hour))?
             && !block.is_full()
             && Some(block.last()) > done
         {
@@ -144,7 +145,7 @@ impl Packing<'_> {
         Ok(found)
     }
 
-    fn key(&self, app: &AppId, last: Hour) -> Vec<u8> {
-        self.blocks.key(&keys::rollup(app, last))
+    fn key(&self, series: &Series, last: Hour) -> Vec<u8> {
+        self.blocks.key(&series.suffix(last))
     }
 }

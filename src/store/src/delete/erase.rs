@@ -8,13 +8,16 @@ use super::tombstones::Tombstone;
 use super::walk::Walk;
 use crate::error::Error;
 use crate::read::Reader;
-use crate::rows::keys;
+use crate::rows::series::{ALL_WINDOWS, Bucket, Series};
+use crate::state::breakdowns::BreakdownTotals;
 use crate::state::recent::Recent;
 use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, Quarantined};
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Rollups that one step reads.
@@ -33,6 +36,12 @@ pub struct Erasing {
     /// `None` once all is read.
     walk: Option<Walk>,
     last_app: Option<AppId>,
+    /// The buckets in which `last_app` has breakdowns left to read.
+    buckets: BTreeSet<Bucket>,
+    /// The hours that are erased in them.
+    bucket_hours: Range<Hour>,
+    /// The change of the breakdowns' totals.
+    breakdowns: BreakdownTotals,
     found: Erased,
     /// Above the revisions of all that was found.
     revision_floor: u64,
@@ -55,6 +64,9 @@ impl Erasing {
             erases,
             walk,
             last_app,
+            buckets: BTreeSet::new(),
+            bucket_hours: Range::default(),
+            breakdowns: BreakdownTotals::default(),
             found,
             revision_floor,
             digest,
@@ -65,9 +77,13 @@ impl Erasing {
 
     /// Reads some of the selected rollups. Returns whether there was anything left to do. Blocks.
     pub fn step(&mut self, reader: &Reader) -> Result<bool, Error> {
-        let Some(walk) = &mut self.walk else { return Ok(false) };
         let mut read = 0;
         while read < STEP_ROLLUPS {
+            if let Some(bucket) = self.buckets.pop_first() {
+                read += self.read_bucket(reader, bucket)?;
+                continue;
+            }
+            let Some(walk) = &mut self.walk else { return Ok(false) };
             let next = walk.next(self.command.selection(), |prefix, after| {
                 Ok(reader.apps(prefix, after, 1)?.apps.pop().map(|found| found.app))
             });
@@ -75,11 +91,19 @@ impl Erasing {
                 self.walk = None;
                 return self.read_quarantined(reader).map(|()| true);
             };
-            let page = reader.range(&app, hours.clone(), STEP_ROLLUPS)?;
-            walk.reach(page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1)));
+            let series = Series::of_app(&app);
+            let page = reader.windows(&series, hours.clone(), STEP_ROLLUPS)?;
+            let end = page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1));
+            walk.reach(end);
+            self.bucket_hours = hours.start..end;
+            let inner = reader.shared.lock();
+            let totals = inner.summary.breakdowns.as_ref().filter(|_| self.erases);
+            self.buckets
+                .extend(page.rows.iter().flat_map(|(hour, _)| totals.map(|totals| totals.buckets(*hour))).flatten());
+            drop(inner);
             for (hour, stored) in &page.rows {
-                self.found += Erased { apps: 0, hours: 1, events: stored.rollup.count() };
-                self.digest ^= rollup_hash(&keys::rollup(&app, *hour), stored);
+                self.found += Erased { apps: 0, hours: 1, events: stored.rollup.events() };
+                self.digest ^= rollup_hash(&series.suffix(*hour), stored);
                 self.revision_floor = self.revision_floor.max(stored.revision + 1);
             }
             if !page.rows.is_empty() && self.last_app.as_ref() != Some(&app) {
@@ -89,6 +113,21 @@ impl Erasing {
             read += APP_ROLLUPS + page.rows.len();
         }
         Ok(true)
+    }
+
+    /// Reads the erased rollups of `last_app` in a bucket. Returns how much work that was, in rollups.
+    fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
+        let app = self.last_app.as_ref().expect("buckets are those of an app's hours");
+        let windows = if matches!(bucket, Bucket::Day(_)) { self.bucket_hours.clone() } else { ALL_WINDOWS };
+        let mut read = APP_ROLLUPS;
+        for series in reader.series_with(&bucket.app_prefix(app))? {
+            for (window, stored) in reader.windows(&series, windows.clone(), usize::MAX)?.rows {
+                self.breakdowns.remove(bucket, &stored.rollup, rollup_hash(&series.suffix(window), &stored));
+                self.revision_floor = self.revision_floor.max(stored.revision + 1);
+                read += 1;
+            }
+        }
+        Ok(read)
     }
 
     fn read_quarantined(&mut self, reader: &Reader) -> Result<(), Error> {
@@ -149,6 +188,9 @@ impl Erasing {
         erasures.revision_floor = erasures.revision_floor.max(self.revision_floor);
         inner.summary.rollups -= self.found.hours;
         inner.summary.rows_digest ^= self.digest;
+        if let Some(totals) = &mut inner.summary.breakdowns {
+            totals.apply(&self.breakdowns);
+        }
         inner.tombstones.0.push(Arc::new(tombstone));
         inner.epoch += 1;
         inner.quarantine_changes += self.quarantined.len();

@@ -5,7 +5,8 @@
 //!
 //! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard.
 
-use hourmark_model::domain::{AppId, Hour, Selection};
+use crate::rows::series::Series;
+use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::{Error, StoredRollup, codec};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -25,8 +26,13 @@ pub struct Tombstone {
 
 impl Tombstone {
     /// Whether this rollup is erased.
-    pub fn hides(&self, app: &AppId, hour: Hour, stored: &StoredRollup) -> bool {
-        stored.revision < self.revision_floor && self.selection.contains(app.as_str(), hour)
+    pub fn hides(&self, series: &Series, hour: Hour, stored: &StoredRollup) -> bool {
+        stored.revision < self.revision_floor && self.covers(series, hour)
+    }
+
+    /// Whether it has selected this window.
+    pub fn covers(&self, series: &Series, window: Hour) -> bool {
+        self.selection.contains(series.app_name(), series.hour_of(window))
     }
 
     /// Whether somebody requested the erasure, as opposed to hours that have expired.
@@ -51,12 +57,12 @@ pub struct Tombstones(pub Vec<Arc<Tombstone>>);
 
 impl Tombstones {
     /// Whether this rollup is erased.
-    pub fn hide(&self, app: &AppId, hour: Hour, stored: &StoredRollup) -> bool {
-        self.0.iter().any(|tombstone| tombstone.hides(app, hour, stored))
+    pub fn hide(&self, series: &Series, hour: Hour, stored: &StoredRollup) -> bool {
+        self.0.iter().any(|tombstone| tombstone.hides(series, hour, stored))
     }
 
     /// Whether the rollup of this hour may be erased.
-    pub fn cover(&self, app: &AppId, hour: Hour) -> bool {
-        self.0.iter().any(|tombstone| tombstone.selection.contains(app.as_str(), hour))
+    pub fn cover(&self, series: &Series, hour: Hour) -> bool {
+        self.0.iter().any(|tombstone| tombstone.covers(series, hour))
     }
 }

@@ -11,13 +11,14 @@ pub mod scan;
 
 use super::error::{Error, damaged};
 use super::state::{Condition, Inner, PartitionState, Shared};
-use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
+use crate::rows::series::{ALL_WINDOWS, Bucket, Series};
+use crate::rows::{keys, prefix_end};
 use crate::state::quarantine;
 use crate::state::recent::Recent;
 use crate::state::recent_row::RecentRow;
 use cluster_base::Offset;
-use hourmark_model::domain::{AppId, Hour, Rollup};
+use hourmark_model::domain::{AppId, Hour, Rollup, Route};
 use hourmark_model::format::{
     AppHours, Block, FilledHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary,
 };
@@ -27,8 +28,6 @@ use std::sync::Arc;
 
 /// Attempts to read without keeping the lock.
 const ATTEMPTS_MAX: u32 = 3;
-
-const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 
 /// Reads of one partition's stored rollups. Cheap to clone.
 #[derive(Clone)]
@@ -46,6 +45,7 @@ impl PartitionState {
 impl Reader {
     /// The rollup of an app and hour. Keeps it in memory, so that hours that are read often need no access to the store.
     pub fn get(&self, app: &AppId, hour: Hour) -> Result<(StoredAt, Option<Arc<StoredRollup>>), Error> {
+        let app = &Series::of_app(app);
         let (at, epoch, (row, is_in_memory)) = self.consistently_in_epoch(
             |recent| recent.get(app, hour).cloned(),
             |generation, recent| match recent {
@@ -54,7 +54,7 @@ impl Reader {
                     let tombstones = self.shared.tombstones();
                     let found = self.shared.blocks(generation).find(app, &[hour])?.pop();
                     let found = found.filter(|(_, stored)| !tombstones.hide(app, hour, stored));
-                    Ok((found.map(|(_, stored)| RecentRow::new(&keys::rollup(app, hour), stored)), false))
+                    Ok((found.map(|(_, stored)| RecentRow::new(&app.suffix(hour), stored)), false))
                 }
             },
         )?;
@@ -71,8 +71,13 @@ impl Reader {
 
     /// An app's hours in a range, oldest first, at most `limit`.
     pub fn range(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
+        self.windows(&Series::of_app(app), hours, limit)
+    }
+
+    /// The same for the windows of any series. It does not check whether minutes have expired.
+    pub(crate) fn windows(&self, series: &Series, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
         let add = |rows: &mut Vec<_>, hour, row| rows.push((hour, row));
-        let Folded { at, content: rows, has_more, is_known } = self.fold(app, hours, limit, add)?;
+        let Folded { at, content: rows, has_more, is_known } = self.fold(series, hours, limit, add)?;
         Ok(StoredHours { at, rows, has_more, is_known })
     }
 
@@ -82,27 +87,28 @@ impl Reader {
             hours.push(hour);
             rollup.merge_whole(&row.rollup, &self.shared.sketch);
         };
-        let Folded { at, content: (hours, rollup), has_more, is_known } = self.fold(app, hours, limit, add)?;
+        let Folded { at, content: (hours, rollup), has_more, is_known } =
+            self.fold(&Series::of_app(app), hours, limit, add)?;
         Ok(StoredSummary { at, hours, rollup, has_more, is_known })
     }
 
-    /// Calls `add` for an app's hours in a range, oldest first, at most `limit`.
+    /// Calls `add` for the windows of a series in a range, oldest first, at most `limit`.
     fn fold<T: Default>(
         &self,
-        app: &AppId,
+        series: &Series,
         hours: Range<Hour>,
         limit: usize,
         add: impl Fn(&mut T, Hour, Arc<StoredRollup>),
     ) -> Result<Folded<T>, Error> {
         let (at, (content, has_more, is_known)) = self.consistently(
             |recent| {
-                let rows = recent.range(app, &hours).take(limit.saturating_add(1));
+                let rows = recent.range(series, &hours).take(limit.saturating_add(1));
                 let rows: Vec<_> = rows.map(|(hour, row)| (hour, Arc::clone(row.stored()))).collect();
-                (rows, recent.knows(app))
+                (rows, recent.knows(series))
             },
             |generation, (recent, is_recent)| {
                 let (mut content, mut rows) = (T::default(), 0);
-                let has_more = self.merged(generation, app, hours.clone(), recent, |hour, row| {
+                let has_more = self.merged(generation, series, hours.clone(), recent, |hour, row| {
                     if rows == limit {
                         return ControlFlow::Break(());
                     }
@@ -110,11 +116,36 @@ impl Reader {
                     add(&mut content, hour, row);
                     ControlFlow::Continue(())
                 })?;
-                let is_known = is_recent || rows > 0 || self.first_stored(generation, app)?.is_some();
+                let is_known = is_recent || rows > 0 || self.first_stored(generation, series)?.is_some();
                 Ok((content, has_more, is_known))
             },
         )?;
         Ok(Folded { at, content, has_more, is_known })
+    }
+
+    /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
+    pub fn routes(&self, app: &AppId, day: Hour) -> Result<Vec<Route>, Error> {
+        Ok(self.series_with(&Bucket::Day(day).routes_prefix(app))?.iter().filter_map(Series::route).collect())
+    }
+
+    /// Returns the series that have rollups and whose keys begin with `prefix`. It does not check whether minutes have expired.
+    pub(crate) fn series_with(&self, prefix: &[u8]) -> Result<BTreeSet<Series>, Error> {
+        let end = prefix_end(prefix);
+        let (_, all) = self.consistently(
+            |recent| recent.series(prefix, &end).cloned().collect::<BTreeSet<_>>(),
+            |generation, mut all| {
+                let (blocks, mut from) = (self.shared.blocks(generation), prefix.to_vec());
+                let may_be_erased = !self.shared.tombstones().0.is_empty();
+                while let Some((series, _)) = blocks.first_in(&from, &end)? {
+                    from = series.end();
+                    if !may_be_erased || self.first_stored(generation, &series)?.is_some() {
+                        all.insert(series);
+                    }
+                }
+                Ok(all)
+            },
+        )?;
+        Ok(all)
     }
 
     /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
@@ -123,7 +154,7 @@ impl Reader {
             Some(after) if after >= prefix => (keys::app_end(after), Bound::Excluded(after)),
             _ => (keys::app_from(prefix), Bound::Included(prefix)),
         };
-        let to = crate::rows::prefix_end(&keys::app_from(prefix));
+        let to = prefix_end(&keys::app_from(prefix));
         let wanted = limit.saturating_add(1);
         let (at, mut apps) = self.consistently(
             |recent| {
@@ -142,14 +173,15 @@ impl Reader {
 
     /// Which hours of the app have a rollup, in a span that contains `hour` and takes one block to read.
     pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<FilledHours, Error> {
+        let app = &Series::of_app(app);
         let (_, near) = self.consistently(
-            |recent| recent.range(app, &ALL_HOURS).map(|(hour, _)| hour).collect(),
+            |recent| recent.range(app, &ALL_WINDOWS).map(|(hour, _)| hour).collect(),
             |generation, mut hours: Vec<Hour>| {
                 let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
                 let after = |block: &Block| Hour(block.last().0.saturating_add(1));
                 let start = blocks.before(app, Some(hour))?.as_ref().map_or(Hour(0), after);
                 let Some(block) = blocks.at(app, hour)? else {
-                    return Ok(FilledHours { span: start..ALL_HOURS.end, hours });
+                    return Ok(FilledHours { span: start..ALL_WINDOWS.end, hours });
                 };
                 for (hour, encoded) in blocks.unpack(app, &block)?.hours_from(start) {
                     let is_erased = tombstones.cover(app, hour)
@@ -239,14 +271,14 @@ impl Reader {
     fn merged(
         &self,
         generation: Generation,
-        app: &AppId,
+        series: &Series,
         hours: Range<Hour>,
         recent: Vec<(Hour, Arc<StoredRollup>)>,
         mut each: impl FnMut(Hour, Arc<StoredRollup>) -> ControlFlow<()>,
     ) -> Result<bool, Error> {
         let (mut recent, tombstones) = (recent.into_iter().peekable(), self.shared.tombstones());
-        let visited = self.shared.blocks(generation).visit(app, hours, |hour, stored| {
-            if tombstones.hide(app, hour, &stored) {
+        let visited = self.shared.blocks(generation).visit(series, hours, |hour, stored| {
+            if tombstones.hide(series, hour, &stored) {
                 return ControlFlow::Continue(());
             }
             while let Some((before, row)) = recent.next_if(|(recent, _)| *recent < hour) {
@@ -257,12 +289,12 @@ impl Reader {
         Ok(visited.is_break() || recent.try_for_each(|(hour, row)| each(hour, row)).is_break())
     }
 
-    /// An app's first hour in the store that is not erased.
-    fn first_stored(&self, generation: Generation, app: &AppId) -> Result<Option<Hour>, Error> {
+    /// The first window of a series in the store that is not erased.
+    fn first_stored(&self, generation: Generation, series: &Series) -> Result<Option<Hour>, Error> {
         let tombstones = self.shared.tombstones();
-        let mut first = self.shared.blocks(generation).at(app, Hour(0))?.map(|block| block.first());
-        if first.take_if(|first| tombstones.cover(app, *first)).is_some() {
-            self.merged(generation, app, ALL_HOURS, Vec::new(), |hour, _| {
+        let mut first = self.shared.blocks(generation).at(series, Hour(0))?.map(|block| block.first());
+        if first.take_if(|first| tombstones.cover(series, *first)).is_some() {
+            self.merged(generation, series, ALL_WINDOWS, Vec::new(), |hour, _| {
                 first = Some(hour);
                 ControlFlow::Break(())
             })?;
@@ -286,18 +318,19 @@ impl Reader {
             && let Some((app, block)) = blocks.first_in(&from, to)?
         {
             let (mut first, mut last) = (block.first(), blocks.before(&app, None)?.unwrap_or(block).last());
-            from = keys::app_end(app.as_str());
+            from = app.end();
             if tombstones.cover(&app, first) {
                 let Some(kept) = self.first_stored(generation, &app)? else { continue };
                 first = kept;
             }
             if tombstones.cover(&app, last) {
-                self.merged(generation, &app, ALL_HOURS, Vec::new(), |hour, _| {
+                self.merged(generation, &app, ALL_WINDOWS, Vec::new(), |hour, _| {
                     last = hour;
                     ControlFlow::Continue(())
                 })?;
             }
             found += 1;
+            let app = app.app();
             let hours = apps.entry(app.clone()).or_insert(AppHours { app, first, last });
             (hours.first, hours.last) = (hours.first.min(first), hours.last.max(last));
         }

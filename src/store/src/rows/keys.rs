@@ -18,6 +18,7 @@
 //! | 6 | length of the edge (2, big endian), edge, chunk (8, big endian) | chunk of its window |
 //! | 7 | offset (8, big endian), piece (2, big endian) | piece of a quarantined entry |
 //! | 8 | offset of a command (8, big endian) | its tombstone |
+//! | 9, 10 | the key of a [series](super::series), window (4, big endian) | block of a route's hours, or of minutes |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
 //! current generation is changed, which replaces the whole state at once.
@@ -26,6 +27,7 @@
 
 use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, Hour};
+use std::ops::Bound;
 
 /// What a row holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,10 +49,17 @@ pub enum RowKind {
     Quarantined = 7,
     /// What hides erased rollups.
     Tombstone = 8,
+    /// Hours of a label, such as a route.
+    LabelHours = 9,
+    /// Minutes of an app or a label.
+    Minutes = 10,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
 pub type Generation = u32;
+
+/// The first suffix after the hours of all apps.
+pub const APPS_END: [u8; 1] = [RowKind::Rollup as u8 + 1];
 
 /// Bytes before the kind.
 const PREFIX_BYTES: usize = 6;
@@ -96,12 +105,7 @@ pub fn state() -> Vec<u8> {
     vec![RowKind::State as u8]
 }
 
-/// The suffix of a rollup's row: [`app_prefix`] and the hour.
-pub fn rollup(app: &AppId, hour: Hour) -> Vec<u8> {
-    [&[RowKind::Rollup as u8], app.as_str().as_bytes(), &[0], &hour.0.to_be_bytes()].concat()
-}
-
-/// Makes the suffix of a rollup that of another hour of its app, which saves an allocation.
+/// Makes the suffix of a rollup that of another window of its series, which saves an allocation.
 pub fn set_hour(suffix: &mut [u8], hour: Hour) {
     *suffix.last_chunk_mut().expect("the suffix of a rollup ends with its hour") = hour.0.to_be_bytes();
 }
@@ -114,6 +118,15 @@ pub fn app_prefix(app: &str) -> Vec<u8> {
 /// The first suffix of the apps whose names are `name` or come after it.
 pub fn app_from(name: &str) -> Vec<u8> {
     [&[RowKind::Rollup as u8], name.as_bytes()].concat()
+}
+
+/// The first suffix of the apps whose names are within this lower bound.
+pub fn first_app(from: Bound<&str>) -> Vec<u8> {
+    match from {
+        Bound::Included(name) => app_from(name),
+        Bound::Excluded(name) => app_end(name),
+        Bound::Unbounded => app_from(""),
+    }
 }
 
 /// The first suffix after all rollups of an app.
@@ -176,6 +189,8 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::EdgeChunk,
         RowKind::Quarantined,
         RowKind::Tombstone,
+        RowKind::LabelHours,
+        RowKind::Minutes,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }
@@ -184,6 +199,10 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    fn rollup(app: &AppId, hour: Hour) -> Vec<u8> {
+        [&app_prefix(app.as_str())[..], &hour.0.to_be_bytes()].concat()
+    }
 
     #[test]
     fn an_apps_hours_are_one_range_and_names_are_in_order() {

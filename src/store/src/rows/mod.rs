@@ -14,6 +14,7 @@ pub(crate) mod damage;
 pub(crate) mod guarded;
 pub mod journal;
 pub(crate) mod keys;
+pub(crate) mod series;
 pub mod sled;
 
 use super::error::Error;

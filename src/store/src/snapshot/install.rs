@@ -10,7 +10,9 @@ use crate::dedup::{Identities, Limits};
 use crate::delete::remains;
 use crate::error::Error;
 use crate::rows::keys::RowKind;
+use crate::rows::series::Series;
 use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
+use crate::state::breakdowns::BreakdownTotals;
 use crate::state::load::{encode_current, window_row};
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::{StateSummary, row_hash};
@@ -18,7 +20,7 @@ use crate::state::tail::Tail;
 use crate::state::{Condition, PartitionState, Shared};
 use cluster_base::history::{self, Observation};
 use cluster_base::{Durable, SnapshotChunks};
-use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::domain::Hour;
 use hourmark_model::format::{StoredRollup, codec};
 use std::collections::BTreeSet;
 use std::io;
@@ -37,8 +39,9 @@ pub struct Checker {
     /// In these rollups.
     events: u128,
     rows_digest: u64,
-    /// Suffix of the last row that has to be in order: a rollup, or a piece of a quarantined entry.
-    last: Vec<u8>,
+    breakdowns: BreakdownTotals,
+    /// The suffix of the last rollup, and that of the last piece of a quarantined entry.
+    last: [Vec<u8>; 2],
     rows: u64,
     is_over: bool,
 }
@@ -53,7 +56,8 @@ impl Checker {
             rollups: 0,
             events: 0,
             rows_digest: 0,
-            last: Vec::new(),
+            breakdowns: BreakdownTotals::default(),
+            last: Default::default(),
             rows: 0,
             is_over: false,
         }
@@ -68,7 +72,7 @@ impl Checker {
     pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
         // Rollups need not be encoded and decoded again to be counted.
         if let Some(page) = capture.next_rollups()? {
-            page.iter().for_each(|((app, hour), stored)| self.count(&keys::rollup(app, *hour), stored));
+            page.iter().for_each(|((series, window), stored)| self.count(series, *window, stored));
             return Ok(true);
         }
         let chunk = capture.next_chunk()?;
@@ -107,11 +111,11 @@ impl Checker {
     fn read_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), String> {
         self.rows += 1;
         match keys::kind(suffix) {
-            Some(RowKind::Rollup) => {
-                keys::split_rollup(suffix).ok_or("the key of a rollup is malformed")?;
+            Some(RowKind::Rollup | RowKind::LabelHours | RowKind::Minutes) => {
+                let (series, window) = Series::split(suffix).ok_or("the key of a rollup is malformed")?;
                 self.follows(suffix)?;
                 let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
-                self.count(suffix, &stored);
+                self.count(&series, window, &stored);
                 Ok(())
             }
             Some(RowKind::Quarantined) => {
@@ -129,19 +133,24 @@ impl Checker {
         }
     }
 
-    fn count(&mut self, suffix: &[u8], stored: &StoredRollup) {
+    fn count(&mut self, series: &Series, window: Hour, stored: &StoredRollup) {
+        let hash = rollup_hash(&series.suffix(window), stored);
+        if let Some(bucket) = series.bucket() {
+            return self.breakdowns.add(bucket, &stored.rollup, hash);
+        }
         self.rollups += 1;
-        self.events += u128::from(stored.rollup.count());
-        self.rows_digest ^= rollup_hash(suffix, stored);
+        self.events += u128::from(stored.rollup.events());
+        self.rows_digest ^= hash;
     }
 
     /// Refuses a row that is repeated or out of order. A repeated one would be counted twice, but stored once.
     fn follows(&mut self, suffix: &[u8]) -> Result<(), String> {
-        if suffix <= &self.last[..] {
+        let last = &mut self.last[usize::from(keys::kind(suffix) == Some(RowKind::Quarantined))];
+        if suffix <= &last[..] {
             return Err("its rows are out of order".to_owned());
         }
-        self.last.clear();
-        self.last.extend_from_slice(suffix);
+        last.clear();
+        last.extend_from_slice(suffix);
         Ok(())
     }
 
@@ -158,7 +167,8 @@ impl Checker {
             identities_digest: self.identities.digest(),
             ..summary.clone()
         };
-        if found != summary {
+        self.breakdowns.minutes_from = summary.minutes_from();
+        if found != summary || self.breakdowns != summary.breakdowns.clone().unwrap_or_default() {
             return Err(Error::Snapshot("its rows do not match its digest".to_owned()));
         }
         let (counted, erased) = (summary.tally.counted, summary.erasures.events);
@@ -242,17 +252,19 @@ impl Shared {
     /// Writes checked rows of a snapshot into a generation that does not count yet.
     fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>) -> Result<(), Error> {
         let mut batch = RowBatch::default();
-        let mut rollups: Vec<(&str, Hour, StoredRollup)> = Vec::new();
+        let mut rollups: Vec<(Series, Hour, StoredRollup)> = Vec::new();
         for (suffix, value) in &rows {
-            match keys::split_rollup(suffix) {
-                Some((app, hour)) => rollups.push((app, hour, StoredRollup::decode(value).expect("it was checked"))),
+            match Series::split(suffix) {
+                Some((series, hour)) => {
+                    rollups.push((series, hour, StoredRollup::decode(value).expect("it was checked")))
+                }
                 None => batch.put(self.key(generation, suffix), value.clone()),
             }
         }
         let mut packing = Packing { blocks: self.blocks(generation), running: None, batch: &mut batch };
-        for of_app in rollups.chunk_by(|one, next| one.0 == next.0) {
-            let hours: Vec<_> = of_app.iter().map(|(_, hour, stored)| (*hour, stored)).collect();
-            packing.replace(&AppId::new(of_app[0].0).expect("it was checked"), &[], &hours)?;
+        for of_series in rollups.chunk_by(|one, next| one.0 == next.0) {
+            let hours: Vec<_> = of_series.iter().map(|(_, hour, stored)| (*hour, stored)).collect();
+            packing.replace(&of_series[0].0, &[], &hours)?;
         }
         if !batch.is_empty() {
             // Applied in one step, which needs no redo file: after a crash the generation is discarded anyway.
@@ -289,6 +301,8 @@ impl Shared {
         inner.identities_at_applied = identities.untracked();
         inner.identities_at_consumed = identities;
         inner.durable = summary.durable();
+        inner.durable_minutes_from = summary.minutes_from();
+        inner.swept_minutes_from = summary.minutes_from();
         inner.summary = summary;
         inner.tail = Tail::default();
         inner.tombstones.0.clear();

@@ -8,8 +8,8 @@
 //! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
-//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), rollups, quarantined
-//! entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
+//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), rollups of all series,
+//! quarantined entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
 //! own here: how a replica keeps them in blocks is its own matter.
 //!
 //! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
@@ -18,7 +18,7 @@
 pub mod install;
 pub mod overlay;
 
-use super::blocks::AppHour;
+use super::blocks::SeriesWindow;
 use super::error::{Error, damaged};
 use super::rows::Row;
 use super::state::{Condition, PartitionState, Shared};
@@ -100,7 +100,7 @@ impl PartitionState {
             Condition::Closed => return Err(Error::Closed),
         }
         // From now on flushes keep old values here.
-        let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.apps)));
+        let overlay = Arc::new(Mutex::new(Overlay::new(&unwritten.series)));
         inner.snapshots.retain(|overlay| overlay.strong_count() > 0);
         inner.snapshots.push(Arc::downgrade(&overlay));
         Ok(Capture {
@@ -171,7 +171,7 @@ impl Capture {
     }
 
     /// The next rollups, `None` after the last. Those that are taken here are in no chunk. Blocks.
-    pub fn next_rollups(&mut self) -> Result<Option<Vec<(AppHour, StoredRollup)>>, Error> {
+    pub fn next_rollups(&mut self) -> Result<Option<Vec<(SeriesWindow, StoredRollup)>>, Error> {
         if self.lock_overlay().is_over() {
             return Ok(None);
         }
@@ -180,7 +180,10 @@ impl Capture {
         self.check_current()?;
         let page = page.inspect_err(|error| self.shared.report(self.generation, error))?;
         let mut page = self.lock_overlay().take_page(page);
-        page.retain(|((app, hour), stored)| !self.tombstones.hide(app, *hour, stored));
+        let minutes_from = self.summary.minutes_from();
+        page.retain(|((series, hour), stored)| {
+            !series.has_minutes_before(minutes_from) && !self.tombstones.hide(series, *hour, stored)
+        });
         Ok(Some(page))
     }
 
@@ -214,7 +217,7 @@ impl Capture {
             Stage::Rollups => match self.next_rollups()? {
                 Some(page) => {
                     let rows =
-                        page.iter().map(|((app, hour), stored)| (keys::rollup(app, *hour), stored.encode().into()));
+                        page.iter().map(|((series, hour), stored)| (series.suffix(*hour), stored.encode().into()));
                     (rows.collect(), Stage::Rollups)
                 }
                 None => (Vec::new(), Stage::Quarantined(vec![RowKind::Quarantined as u8])),

@@ -1,8 +1,9 @@
 //! The rollups that a snapshot needs as they were when it was captured, although flushes change them in the row store. Pure.
 
-use crate::blocks::AppHour;
-use crate::state::recent::AppRows;
-use hourmark_model::domain::{AppId, Hour};
+use crate::blocks::SeriesWindow;
+use crate::rows::series::Series;
+use crate::state::recent::SeriesRows;
+use hourmark_model::domain::Hour;
 use hourmark_model::format::StoredRollup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,9 +15,9 @@ const ENTRY_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub struct Overlay {
     /// `None` for an hour that had no rollup.
-    rollups: BTreeMap<AppHour, Option<Arc<StoredRollup>>>,
+    rollups: BTreeMap<SeriesWindow, Option<Arc<StoredRollup>>>,
     /// Rollups up to this one have been taken, and are not needed any more.
-    taken: Option<AppHour>,
+    taken: Option<SeriesWindow>,
     /// Whether all have been taken.
     is_over: bool,
     kept_bytes: usize,
@@ -24,24 +25,24 @@ pub struct Overlay {
 
 impl Overlay {
     /// The overlay of a snapshot that is being captured. `unwritten`: rows that are not in the store yet, or older there.
-    pub fn new(unwritten: &[AppRows]) -> Overlay {
-        let rollups = unwritten.iter().flat_map(|(app, rows)| {
-            rows.iter().map(|(hour, row)| ((app.clone(), *hour), Some(Arc::clone(row.stored()))))
+    pub fn new(unwritten: &[SeriesRows]) -> Overlay {
+        let rollups = unwritten.iter().flat_map(|(series, rows)| {
+            rows.iter().map(|(hour, row)| ((series.clone(), *hour), Some(Arc::clone(row.stored()))))
         });
         Overlay { rollups: rollups.collect(), ..Overlay::default() }
     }
 
     /// Whether the rollup in the store has to be kept before it is overwritten.
-    pub fn needs(&self, app: &AppId, hour: Hour) -> bool {
-        let place = (app.clone(), hour);
+    pub fn needs(&self, series: &Series, hour: Hour) -> bool {
+        let place = (series.clone(), hour);
         !self.is_over && self.taken.as_ref() < Some(&place) && !self.rollups.contains_key(&place)
     }
 
     /// Keeps the rollup that the store has, `None` if it has none.
-    pub fn keep(&mut self, app: &AppId, hour: Hour, old: Option<StoredRollup>) {
-        if self.needs(app, hour) {
+    pub fn keep(&mut self, series: &Series, hour: Hour, old: Option<StoredRollup>) {
+        if self.needs(series, hour) {
             self.kept_bytes += bytes(old.as_ref());
-            self.rollups.insert((app.clone(), hour), old.map(Arc::new));
+            self.rollups.insert((series.clone(), hour), old.map(Arc::new));
         }
     }
 
@@ -51,7 +52,7 @@ impl Overlay {
     }
 
     /// The last rollup of the last page that was taken.
-    pub fn taken(&self) -> Option<AppHour> {
+    pub fn taken(&self) -> Option<SeriesWindow> {
         self.taken.clone()
     }
 
@@ -64,7 +65,7 @@ impl Overlay {
     ///
     /// The page must be read before this call. A flush keeps the old values here before it changes the store, so the values
     /// of all changes that the page may show are here by now.
-    pub fn take_page(&mut self, mut page: Vec<(AppHour, StoredRollup)>) -> Vec<(AppHour, StoredRollup)> {
+    pub fn take_page(&mut self, mut page: Vec<(SeriesWindow, StoredRollup)>) -> Vec<(SeriesWindow, StoredRollup)> {
         self.taken = page.last().map(|(place, _)| place.clone());
         self.is_over = page.is_empty();
         let mut kept = BTreeMap::new();

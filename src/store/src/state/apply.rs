@@ -4,7 +4,9 @@
 //! are applied, so that no ack waits for them. The merged rows are put in place in one last step, so that reads see all of a
 //! checkpoint or nothing.
 
-use super::recent::{AppRows, Recent};
+use super::breakdowns::BreakdownTotals;
+use super::cells::{self, SeriesDeltas};
+use super::recent::{Recent, SeriesRows};
 use super::recent_row::RecentRow;
 use super::tail::{EntryKind, Enveloped, TailEntry};
 use super::{Condition, DeltaCounts, Inner, PartitionState, Shared, quarantine};
@@ -23,8 +25,9 @@ use cluster_base::{
 use hourmark_model::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, StoredRollup,
+    Cell, Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, MinuteLimits, StoredRollup,
 };
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -185,10 +188,15 @@ impl Shared {
             expiry: erasing.as_ref().and_then(Erasing::expiry).unwrap_or(&erasures.expiry).clone(),
             revision_floor: erasures.revision_floor,
             tombstones: inner.tombstones.clone(),
+            minutes_from: inner.summary.minutes_from(),
             erasing,
+            merged: Merged {
+                breakdowns: checkpoint.has_breakdowns().then(BreakdownTotals::default),
+                limits: checkpoint.limits(),
+                ..Merged::default()
+            },
             checkpoint,
             counts: DeltaCounts::default(),
-            merged: Merged::default(),
         }))
     }
 
@@ -211,7 +219,7 @@ impl Shared {
         // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
         if checked.is_ok() {
             merged.erasing.iter().for_each(|erasing| erasing.remove_from(&mut recent));
-            merged.apps.into_iter().for_each(|rows| recent.put(rows));
+            merged.series.into_iter().for_each(|rows| recent.put(rows));
         }
         let mut inner = self.lock();
         let consumed = checked.and_then(|()| {
@@ -220,6 +228,9 @@ impl Shared {
             inner.summary.erasures.events += merged.expired_events;
             if let Some(erasing) = merged.erasing {
                 erasing.finish(&mut inner);
+            }
+            if let Some(change) = &merged.breakdowns {
+                inner.change_breakdowns(change, merged.limits, &mut recent);
             }
             inner.quarantine(checkpoint, &mut recent);
             inner.recent_dirty = recent.dirty();
@@ -255,8 +266,11 @@ impl Shared {
     }
 }
 
-/// Deltas in one step.
+/// Deltas and cells in one step.
 const STEP_DELTAS: usize = 256;
+
+/// What a checkpoint adds to an hour of an app.
+type Delta = (Hour, Rollup, Vec<Cell>);
 
 /// The merging of a checkpoint, in steps. Entries of events are applied in between, but no other checkpoint, and no snapshot is
 /// installed. The state does not change before the last step.
@@ -270,6 +284,8 @@ struct Merging {
     expiry: Expiry,
     revision_floor: u64,
     tombstones: Tombstones,
+    /// The minutes of earlier hours had expired before this checkpoint.
+    minutes_from: Hour,
     checkpoint: CheckpointReader<Bytes>,
     /// How many events the deltas count so far.
     counts: DeltaCounts,
@@ -312,61 +328,77 @@ impl Merging {
             }
             self.merged.erasing = self.erasing.take();
         }
-        let mut apps: Vec<(AppId, Vec<(Hour, Rollup)>)> = Vec::new();
+        let mut apps: Vec<(AppId, Vec<Delta>)> = Vec::new();
         let mut read = 0;
         while read < STEP_DELTAS {
-            let (app, hour, delta) = match self.checkpoint.next_delta() {
+            let (app, hour, delta, cells) = match self.checkpoint.next_with_cells() {
                 Ok(Some(next)) => next,
                 Ok(None) => break,
                 Err(error) => return Ok(Some(self.shared.unreadable(self.position, &error))),
             };
-            read += 1;
+            read += 1 + cells.len();
             self.counts.add(app, hour, &delta);
             match apps.last_mut() {
-                Some((last, deltas)) if last == app => deltas.push((hour, delta)),
-                _ => apps.push((app.clone(), vec![(hour, delta)])),
+                Some((last, deltas)) if last == app => deltas.push((hour, delta, cells)),
+                _ => apps.push((app.clone(), vec![(hour, delta, cells)])),
             }
         }
         for (app, deltas) in apps {
-            self.merge(app, deltas).inspect_err(|error| self.shared.report(self.generation, error))?;
+            self.merge_app(&app, deltas).inspect_err(|error| self.shared.report(self.generation, error))?;
         }
         if read < STEP_DELTAS { self.finish().map(Some) } else { Ok(None) }
     }
 
-    /// Merges an app's deltas with their rows. Holds the lock of `recent` only to look the rows up.
-    fn merge(&mut self, app: AppId, mut deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
+    fn merge_app(&mut self, app: &AppId, mut deltas: Vec<Delta>) -> Result<(), Error> {
         // They were on their way when their hours expired.
         let horizon = self.expiry.horizon(app.as_str().as_bytes());
-        let expired = deltas.drain(..deltas.partition_point(|(hour, _)| *hour < horizon));
-        self.merged.expired_events += expired.map(|(_, delta)| delta.count()).sum::<u64>();
-        if deltas.is_empty() {
-            return Ok(());
-        }
+        let expired = deltas.drain(..deltas.partition_point(|(hour, ..)| *hour < horizon));
+        self.merged.expired_events += expired.map(|(_, delta, _)| delta.events()).sum::<u64>();
+        let all = cells::split(app, deltas.into_iter(), self.minutes_from, &self.shared.sketch);
+        let mut new_hours = BTreeSet::new();
+        all.into_iter().try_for_each(|deltas| self.merge_series(deltas, &mut new_hours))
+    }
+
+    /// Merges the deltas of a series with their rows. Holds the lock of `recent` only to look the rows up.
+    ///
+    /// `new_hours`: the hours that the app did not have. Its own series notes them, and saves the others a lookup in the store.
+    fn merge_series(&mut self, (series, deltas): SeriesDeltas, new_hours: &mut BTreeSet<Hour>) -> Result<(), Error> {
         let in_memory: Vec<Option<RecentRow>> = {
             let recent = self.shared.lock_recent();
-            let find = recent.of_app(&app);
-            deltas.iter().map(|(hour, _)| find(*hour).cloned()).collect()
+            let find = recent.of_series(&series);
+            deltas.iter().map(|(window, _)| find(*window).cloned()).collect()
         };
         // The store is read after memory: a row leaves memory only when the store has it.
         let missing = deltas.iter().zip(&in_memory).filter(|(_, row)| row.is_none());
-        let missing: Vec<Hour> = missing.map(|((hour, _), _)| *hour).collect();
-        let mut stored = self.shared.blocks(self.generation).find(&app, &missing)?.into_iter().peekable();
-        let (mut suffix, mut rows) = (keys::rollup(&app, Hour(0)), Vec::with_capacity(deltas.len()));
-        for ((hour, delta), old) in deltas.into_iter().zip(in_memory) {
-            keys::set_hour(&mut suffix, hour);
-            let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == hour)?.1)));
-            let old = old.filter(|old| !self.tombstones.hide(&app, hour, old.stored()));
+        let missing: Vec<Hour> = missing
+            .map(|((window, _), _)| *window)
+            .filter(|window| !new_hours.contains(&series.hour_of(*window)))
+            .collect();
+        let mut stored = self.shared.blocks(self.generation).find(&series, &missing)?.into_iter().peekable();
+        let (mut suffix, mut rows, bucket) =
+            (series.suffix(Hour(0)), Vec::with_capacity(deltas.len()), series.bucket());
+        for ((window, delta), old) in deltas.into_iter().zip(in_memory) {
+            keys::set_hour(&mut suffix, window);
+            let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == window)?.1)));
+            let old = old.filter(|old| !self.tombstones.hide(&series, window, old.stored()));
             let row = match &old {
                 Some(old) => old.with(&suffix, delta, &self.shared.sketch),
                 None => RecentRow::new(&suffix, StoredRollup { revision: self.revision_floor + 1, rollup: delta }),
             };
-            self.merged.new_rows += u64::from(old.is_none());
-            self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
-            rows.push((hour, row));
+            if let Some(bucket) = bucket {
+                let totals = self.merged.breakdowns.as_mut().expect("only a checkpoint with breakdowns has cells");
+                old.inspect(|old| totals.remove(bucket, &old.stored().rollup, old.hash()));
+                totals.add(bucket, &row.stored().rollup, row.hash());
+            } else {
+                self.merged.new_rows += u64::from(old.is_none());
+                new_hours.extend(old.is_none().then_some(window));
+                self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
+            }
+            rows.push((window, row));
         }
-        match self.merged.apps.last_mut() {
-            Some((last, earlier)) if *last == app => earlier.append(&mut rows),
-            _ => self.merged.apps.push((app, rows)),
+        match self.merged.series.last_mut() {
+            Some((last, earlier)) if *last == series => earlier.append(&mut rows),
+            _ => self.merged.series.push((series, rows)),
         }
         Ok(())
     }
@@ -385,11 +417,15 @@ impl Merging {
 /// The rows that a checkpoint has changed.
 #[derive(Default)]
 struct Merged {
-    apps: Vec<AppRows>,
-    /// The change of the digest, to XOR with it.
+    series: Vec<SeriesRows>,
+    /// The change of the digest of the apps' hours, to XOR with it.
     digest: u64,
-    /// How many of them are new.
+    /// How many of these hours are new.
     new_rows: u64,
+    /// The change of the other series' totals, if the checkpoint has breakdowns.
+    breakdowns: Option<BreakdownTotals>,
+    /// Which minutes are kept after the checkpoint.
+    limits: Option<MinuteLimits>,
     /// Events that got no row.
     expired_events: u64,
     /// The command before them, which has read what it erases.
@@ -414,6 +450,16 @@ impl Inner {
             && consumed.is_none_or(|consumed| checkpoint.through > consumed)
             && checkpoint.through < offset.0
             && self.summary.checkpoint < Some(offset.0)
+    }
+
+    /// Counts a checkpoint's rollups by route and minute, and expires the minutes that are beyond its limits then.
+    fn change_breakdowns(&mut self, change: &BreakdownTotals, limits: Option<MinuteLimits>, recent: &mut Recent) {
+        let totals = self.summary.breakdowns.get_or_insert_default();
+        totals.apply(change);
+        if limits.is_some_and(|limits| totals.expire(limits)) {
+            recent.expire_minutes(totals.minutes_from);
+            self.epoch += 1;
+        }
     }
 
     /// Adds the rows of entries that the checkpoint sets aside.

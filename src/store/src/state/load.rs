@@ -100,7 +100,7 @@ fn rows_digest(id: PartitionId, generation: Generation, rows: &dyn RowStore) -> 
     let (blocks, mut digest) = (Blocks { rows, partition: id, generation }, 0);
     let mut page = blocks.page(None)?;
     while let Some((last, _)) = page.last() {
-        page.iter().for_each(|((app, hour), stored)| digest ^= rollup_hash(&keys::rollup(app, *hour), stored));
+        page.iter().for_each(|((series, hour), stored)| digest ^= rollup_hash(&series.suffix(*hour), stored));
         page = blocks.page(Some(last.clone()))?;
     }
     let prefix = keys::key(id, generation, &[RowKind::Quarantined as u8]);

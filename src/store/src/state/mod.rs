@@ -21,6 +21,8 @@
 //! for it ([`Shared::may_wait`]) run on a thread for blocking work.
 
 pub mod apply;
+pub mod breakdowns;
+pub mod cells;
 pub mod freshness;
 pub mod load;
 pub mod quarantine;
@@ -38,6 +40,7 @@ use crate::rows::damage::Damage;
 use crate::rows::keys::Generation;
 use crate::rows::{damage, keys};
 use crate::snapshot::overlay::Overlay;
+use breakdowns::{BreakdownTotals, StoredMinutes};
 use cluster_base::environment::{Environment, lock};
 use cluster_base::{Durable, LogPosition, Offset, PartitionId};
 use freshness::Freshness;
@@ -129,7 +132,11 @@ pub(crate) struct Inner {
     pub has_failed_write: bool,
     /// The position of the last flush or installation.
     pub durable: Durable,
-    /// Incremented by every erasure, installation and capture for a flush. Compared before and after reading the store: if it
+    /// The minutes of earlier hours had expired at that position, so their rows may be removed.
+    pub durable_minutes_from: Hour,
+    /// The minutes of earlier hours have been removed from the row store.
+    pub swept_minutes_from: Hour,
+    /// Incremented by every erasure, expiry of minutes, installation and capture for a flush. Compared before and after reading the store: if it
     /// has changed, the rows may be newer than what was read from memory, and both are read again.
     pub epoch: u64,
     /// The overlays of snapshots that are being sent.
@@ -220,6 +227,8 @@ impl PartitionState {
         let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
         let inner = Inner {
             generation: loaded.generation,
+            durable_minutes_from: loaded.summary.minutes_from(),
+            swept_minutes_from: Hour(0),
             identities_at_applied: loaded.identities.untracked(),
             identities_at_consumed: loaded.identities,
             summary: loaded.summary,
@@ -326,6 +335,16 @@ impl PartitionState {
     /// The last expiry up to `consumed`.
     pub fn expiry(&self) -> Expiry {
         self.shared.lock().summary.erasures.expiry.clone()
+    }
+
+    /// Returns the first hour whose minutes have not expired.
+    pub fn minutes_from(&self) -> Hour {
+        self.shared.lock().summary.minutes_from()
+    }
+
+    /// Returns how many minutes this replica has.
+    pub fn minutes(&self) -> StoredMinutes {
+        self.shared.lock().summary.breakdowns.as_ref().map(BreakdownTotals::stored_minutes).unwrap_or_default()
     }
 
     /// What the command at `offset` has found; `None` before `consumed` has passed it, and after some hundred further ones.
@@ -483,7 +502,7 @@ pub(crate) struct DeltaCounts {
 impl DeltaCounts {
     /// Adds a delta.
     pub fn add(&mut self, app: &AppId, hour: Hour, delta: &Rollup) {
-        self.events += delta.count();
+        self.events += delta.events();
         if delta.count() == 0 {
             self.empty = Some((app.clone(), hour));
         }

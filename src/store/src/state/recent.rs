@@ -2,7 +2,9 @@
 //! the last flush, and rows that were read lately. Pure.
 
 use super::recent_row::RecentRow;
-use hourmark_model::domain::{AppId, Hour, Selection};
+use crate::rows::keys;
+use crate::rows::series::Series;
+use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::{AppHours, Quarantined};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -10,13 +12,13 @@ use std::ops::{Bound, Range};
 /// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
 const READ_ROWS_MAX: usize = 1024;
 
-/// With more rows than this for each app, they are history. That seldom changes again, so keeping it saves no writes.
+/// With more rows than this for each series, they are history. That seldom changes again, so keeping it saves no writes.
 const HISTORY_ROWS: usize = 8;
 /// So its bytes count this many times, and it is flushed and forgotten sooner.
 const HISTORY_WEIGHT: usize = 3;
 
-/// Rows of one app, ascending by hour.
-pub type AppRows = (AppId, Vec<(Hour, RecentRow)>);
+/// Rows of one series, ascending by hour.
+pub type SeriesRows = (Series, Vec<(Hour, RecentRow)>);
 
 /// An amount of rows in memory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,8 +49,8 @@ impl Amount {
 /// The rollups in memory.
 #[derive(Debug, Default)]
 pub struct Recent {
-    /// Each app has at least one row, and they are ascending by hour.
-    apps: BTreeMap<AppId, Vec<CachedRow>>,
+    /// Each series has at least one row, and they are ascending by hour.
+    series: BTreeMap<Series, Vec<CachedRow>>,
     /// The rows that changed since the last [`Recent::take`].
     dirty: Amount,
     /// The rows that are being flushed.
@@ -72,15 +74,15 @@ struct CachedRow {
 /// one, whose rows are forgotten.
 #[derive(Debug, Default)]
 struct ReadRows {
-    younger: BTreeMap<(AppId, Hour), RecentRow>,
-    older: BTreeMap<(AppId, Hour), RecentRow>,
+    younger: BTreeMap<(Series, Hour), RecentRow>,
+    older: BTreeMap<(Series, Hour), RecentRow>,
 }
 
 /// Changed rows, which are to be flushed.
 #[derive(Debug, Default, Clone)]
 pub struct Changes {
-    /// Rollups by app.
-    pub apps: Vec<AppRows>,
+    /// Rollups by series.
+    pub series: Vec<SeriesRows>,
     /// Quarantined entries.
     pub quarantined: Vec<Quarantined>,
 }
@@ -88,59 +90,66 @@ pub struct Changes {
 impl Changes {
     /// How many rollups it has.
     pub fn rows(&self) -> usize {
-        self.apps.iter().map(|(_, rows)| rows.len()).sum()
+        self.series.iter().map(|(_, rows)| rows.len()).sum()
     }
 }
 
 impl Recent {
     /// A row, if it is in memory.
-    pub fn get(&self, app: &AppId, hour: Hour) -> Option<&RecentRow> {
-        self.of_app(app)(hour).or_else(|| {
-            let place = (app.clone(), hour);
+    pub fn get(&self, series: &Series, hour: Hour) -> Option<&RecentRow> {
+        self.of_series(series)(hour).or_else(|| {
+            let place = (series.clone(), hour);
             self.read.younger.get(&place).or_else(|| self.read.older.get(&place))
         })
     }
 
-    /// Finds those rows of an app that changed or were written lately.
-    pub fn of_app<'a>(&'a self, app: &AppId) -> impl Fn(Hour) -> Option<&'a RecentRow> + use<'a> {
-        let rows = self.rows(app);
+    /// Finds those rows of a series that changed or were written lately.
+    pub fn of_series<'a>(&'a self, series: &Series) -> impl Fn(Hour) -> Option<&'a RecentRow> + use<'a> {
+        let rows = self.rows(series);
         move |hour| rows.binary_search_by_key(&hour, |kept| kept.hour).ok().map(|place| &rows[place].row)
     }
 
-    fn rows(&self, app: &AppId) -> &[CachedRow] {
-        self.apps.get(app).map_or(&[], Vec::as_slice)
+    fn rows(&self, series: &Series) -> &[CachedRow] {
+        self.series.get(series).map_or(&[], Vec::as_slice)
     }
 
     /// Caches a row that was read from the row store since the last flush began.
-    pub fn keep_read(&mut self, app: &AppId, hour: Hour, row: RecentRow) {
+    pub fn keep_read(&mut self, series: &Series, hour: Hour, row: RecentRow) {
         if self.read.younger.len() >= READ_ROWS_MAX {
             self.read.older = std::mem::take(&mut self.read.younger);
         }
-        self.read.younger.insert((app.clone(), hour), row);
+        self.read.younger.insert((series.clone(), hour), row);
     }
 
     /// An app's rows in a range, in order.
-    pub fn range(&self, app: &AppId, hours: &Range<Hour>) -> impl Iterator<Item = (Hour, &RecentRow)> {
-        let rows = self.rows(app);
+    pub fn range(&self, series: &Series, hours: &Range<Hour>) -> impl Iterator<Item = (Hour, &RecentRow)> {
+        let rows = self.rows(series);
         let rows = &rows[rows.partition_point(|kept| kept.hour < hours.start)..];
         rows[..rows.partition_point(|kept| kept.hour < hours.end)].iter().map(|kept| (kept.hour, &kept.row))
     }
 
-    /// Whether it has rows of the app.
-    pub fn knows(&self, app: &AppId) -> bool {
-        self.apps.contains_key(app)
+    /// Whether it has rows of the series.
+    pub fn knows(&self, series: &Series) -> bool {
+        self.series.contains_key(series)
+    }
+
+    /// The series with `from <= key < to`, in order.
+    pub fn series<'a>(&'a self, from: &[u8], to: &[u8]) -> impl Iterator<Item = &'a Series> + use<'a> {
+        self.series.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).map(|(series, _)| series)
     }
 
     /// The apps from a name on, in order, with their first and last hours here.
     pub fn apps(&self, from: Bound<&str>) -> impl Iterator<Item = AppHours> {
-        let apps = self.apps.range::<str, _>((from, Bound::Unbounded));
-        apps.map(|(app, rows)| AppHours { app: app.clone(), first: rows[0].hour, last: rows[rows.len() - 1].hour })
+        self.series(&keys::first_app(from), &keys::APPS_END).map(|series| {
+            let rows = self.rows(series);
+            AppHours { app: series.app(), first: rows[0].hour, last: rows[rows.len() - 1].hour }
+        })
     }
 
     /// Puts changed rows in place. There must be at least one (asserted).
-    pub fn put(&mut self, (app, changed): AppRows) {
-        assert!(!changed.is_empty(), "no row of {app} has changed");
-        let rows = self.apps.entry(app).or_insert_with(|| Vec::with_capacity(changed.len()));
+    pub fn put(&mut self, (series, changed): SeriesRows) {
+        assert!(!changed.is_empty(), "no row of {series:?} has changed");
+        let rows = self.series.entry(series).or_insert_with(|| Vec::with_capacity(changed.len()));
         let known = rows.len();
         for (hour, row) in changed {
             self.dirty.add(&row);
@@ -163,8 +172,17 @@ impl Recent {
 
     /// Forgets the selected rows. Those that are being written still reach the store, where a tombstone hides them.
     pub fn erase(&mut self, selection: &Selection) {
-        self.apps.retain(|app, rows| {
-            let erased = rows.extract_if(.., |kept| selection.contains(app.as_str(), kept.hour));
+        self.remove(|series, window| selection.contains(series.app_name(), series.hour_of(window)));
+    }
+
+    /// Forgets the minutes of the hours before `first`.
+    pub fn expire_minutes(&mut self, first: Hour) {
+        self.remove(|series, _| series.has_minutes_before(first));
+    }
+
+    fn remove(&mut self, goes: impl Fn(&Series, Hour) -> bool) {
+        self.series.retain(|series, rows| {
+            let erased = rows.extract_if(.., |kept| goes(series, kept.hour));
             erased.filter(|kept| kept.is_dirty).for_each(|kept| self.dirty.subtract(&kept.row));
             !rows.is_empty()
         });
@@ -187,25 +205,25 @@ impl Recent {
     }
 
     fn weighted(&self, amount: Amount) -> Amount {
-        let is_history = amount.rows > HISTORY_ROWS * self.apps.len();
+        let is_history = amount.rows > HISTORY_ROWS * self.series.len();
         Amount { bytes: amount.bytes * if is_history { HISTORY_WEIGHT } else { 1 }, ..amount }
     }
 
     /// All rows whose newest value may not be in the row store yet.
     pub fn unwritten(&self) -> Changes {
-        let apps = self.apps.iter().filter_map(|(app, rows)| {
+        let series = self.series.iter().filter_map(|(series, rows)| {
             let rows = rows.iter().filter(|kept| kept.is_dirty || kept.is_writing);
             let rows: Vec<_> = rows.map(|kept| (kept.hour, kept.row.clone())).collect();
-            (!rows.is_empty()).then(|| (app.clone(), rows))
+            (!rows.is_empty()).then(|| (series.clone(), rows))
         });
-        Changes { apps: apps.collect(), quarantined: self.quarantined.values().cloned().collect() }
+        Changes { series: series.collect(), quarantined: self.quarantined.values().cloned().collect() }
     }
 
     /// Takes the changed rows to write them out. [`Recent::written`] or [`Recent::not_written`] must follow before the next call
     /// (asserted).
     pub fn take(&mut self) -> Changes {
         assert_eq!(self.writing.rows, 0, "one write-out at a time");
-        for kept in self.apps.values_mut().flatten() {
+        for kept in self.series.values_mut().flatten() {
             kept.is_writing = std::mem::take(&mut kept.is_dirty);
         }
         self.writing = std::mem::take(&mut self.dirty);
@@ -217,7 +235,7 @@ impl Recent {
     pub fn written(&mut self, taken: &Changes, share: Option<Amount>) {
         let written = std::mem::take(&mut self.writing);
         let keeps_written = share.is_none_or(|share| !self.weighted(written).reaches(share));
-        self.apps.retain(|_, rows| {
+        self.series.retain(|_, rows| {
             rows.retain_mut(|kept| {
                 let was_written = std::mem::take(&mut kept.is_writing);
                 kept.is_dirty || (keeps_written && was_written)
@@ -237,7 +255,7 @@ impl Recent {
     /// The taken rows could not be written. The next [`Recent::take`] returns them again.
     pub fn not_written(&mut self) {
         self.writing = Amount::default();
-        for kept in self.apps.values_mut().flatten().filter(|kept| kept.is_writing) {
+        for kept in self.series.values_mut().flatten().filter(|kept| kept.is_writing) {
             if !kept.is_dirty {
                 self.dirty.add(&kept.row);
             }
@@ -254,14 +272,15 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hourmark_model::domain::AppId;
     use hourmark_model::format::StoredRollup;
 
     fn row(revision: u64) -> RecentRow {
         RecentRow::new(&[], StoredRollup { revision, ..StoredRollup::default() })
     }
 
-    fn app() -> AppId {
-        AppId::new("a").unwrap()
+    fn app() -> Series {
+        Series::of_app(&AppId::new("a").unwrap())
     }
 
     fn put(recent: &mut Recent, hour: u32, revision: u64) {
@@ -273,7 +292,7 @@ mod tests {
     }
 
     fn hours(taken: &Changes) -> Vec<u32> {
-        taken.apps.iter().flat_map(|(_, rows)| rows).map(|(hour, _)| hour.0).collect()
+        taken.series.iter().flat_map(|(_, rows)| rows).map(|(hour, _)| hour.0).collect()
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! A rollup in memory with its hash, which is updated with every merge instead of computed anew. Pure.
 
-use hourmark_model::domain::{ResponseTime, Rollup, SketchConfig, Values};
+use hourmark_model::domain::{OutcomeKind, ResponseTime, Rollup, SketchConfig, Values};
 use hourmark_model::format::StoredRollup;
 use std::sync::Arc;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+/// The sums of the hashes of all values, of the successes, and of the failures. The hashes of further values can be added to them.
+type ValuesHashes = [u64; 3];
+
 /// A rollup with its hash for the digest. Cheap to clone. It never changes: a checkpoint puts another one in its place.
 #[derive(Debug, Clone)]
 pub struct RecentRow {
-    /// Sum of the hashes of its values, so that the hashes of further values can be added.
-    values_hash: u64,
+    values_hashes: ValuesHashes,
     /// Hash of all its numbers and its suffix.
     hash: u64,
     stored: Arc<StoredRollup>,
@@ -18,12 +20,11 @@ pub struct RecentRow {
 impl RecentRow {
     /// The row of a rollup, whose key has this suffix.
     pub fn new(suffix: &[u8], stored: StoredRollup) -> RecentRow {
-        let values_hash = values_hash(stored.rollup.values());
-        RecentRow::hashed(suffix, stored, values_hash)
+        RecentRow::hashed(suffix, values_hashes(&stored.rollup), stored)
     }
 
-    fn hashed(suffix: &[u8], stored: StoredRollup, values_hash: u64) -> RecentRow {
-        RecentRow { values_hash, hash: hash(suffix, &stored, values_hash), stored: Arc::new(stored) }
+    fn hashed(suffix: &[u8], values_hashes: ValuesHashes, stored: StoredRollup) -> RecentRow {
+        RecentRow { values_hashes, hash: hash(suffix, &stored, values_hashes), stored: Arc::new(stored) }
     }
 
     /// The row after a delta of a checkpoint was merged into it, with the next revision. The delta must not be empty.
@@ -35,10 +36,15 @@ impl RecentRow {
             delta.merge(rollup, config);
             return RecentRow::new(suffix, StoredRollup { revision, rollup: delta });
         }
-        let values_hash = self.values_hash.wrapping_add(binned_hash(delta.values(), config));
-        let mut rollup = rollup.clone();
-        rollup.merge(&delta, config);
-        RecentRow::hashed(suffix, StoredRollup { revision, rollup }, values_hash)
+        let mut merged = rollup.clone();
+        merged.merge(&delta, config);
+        let (before, added, after) = (parts(rollup), parts(&delta), parts(&merged));
+        let values_hashes = std::array::from_fn(|part| match before[part].map(Rollup::values) {
+            Some(Values::Sketch(_)) => self.values_hashes[part]
+                .wrapping_add(added[part].map_or(0, |added| binned_hash(added.values(), config))),
+            _ => after[part].map_or(0, |after| values_hash(after.values())),
+        });
+        RecentRow::hashed(suffix, values_hashes, StoredRollup { revision, rollup: merged })
     }
 
     /// Its hash for the digest.
@@ -48,7 +54,7 @@ impl RecentRow {
 
     /// About how many bytes it takes in memory, with its place in a list and what the allocator adds.
     pub fn memory_bytes(&self) -> usize {
-        self.stored.rollup.memory_bytes() + 96
+        self.stored.rollup.memory_bytes() + 112
     }
 
     /// The rollup.
@@ -59,14 +65,39 @@ impl RecentRow {
 
 /// The hash of a rollup for the digest.
 pub fn rollup_hash(suffix: &[u8], stored: &StoredRollup) -> u64 {
-    hash(suffix, stored, values_hash(stored.rollup.values()))
+    hash(suffix, stored, values_hashes(&stored.rollup))
 }
 
-fn hash(suffix: &[u8], StoredRollup { revision, rollup }: &StoredRollup, values_hash: u64) -> u64 {
-    let whole = numbers_hash(*revision, rollup, values_hash);
+fn hash(suffix: &[u8], StoredRollup { revision, rollup }: &StoredRollup, hashes: ValuesHashes) -> u64 {
+    let whole = window_hash(*revision, rollup, hashes);
     // Each quarter takes the hash so far for its revision, so their order matters.
-    let with = |hash, quarter: &Rollup| numbers_hash(hash, quarter, self::values_hash(quarter.values()));
+    let with = |hash, quarter: &Rollup| window_hash(hash, quarter, values_hashes(quarter));
     xxh3_64_with_seed(suffix, rollup.quarters().into_iter().flatten().fold(whole, with))
+}
+
+/// Hashes a rollup without its quarters. Details add to the hash only if there are any, so that released rollups keep theirs.
+fn window_hash(revision: u64, rollup: &Rollup, hashes: ValuesHashes) -> u64 {
+    let with = |hash, number: u64| xxh3_64_with_seed(&number.to_le_bytes(), hash);
+    let mut hash = numbers_hash(revision, rollup, hashes[0]);
+    if rollup.has_minutes() || rollup.is_estimated() {
+        hash = with(hash, rollup.events() << 1 | u64::from(rollup.has_minutes()));
+    }
+    for (kind, values_hash) in OutcomeKind::ALL.into_iter().zip(&hashes[1..]) {
+        if let Some(part) = rollup.part(kind) {
+            hash = with(numbers_hash(hash, part, *values_hash), part.events() << 1 | kind as u64);
+        }
+    }
+    rollup.statuses().iter().fold(hash, |hash, (outcome, count)| with(with(hash, outcome.code().into()), *count))
+}
+
+fn parts(rollup: &Rollup) -> [Option<&Rollup>; 3] {
+    [Some(rollup), rollup.part(OutcomeKind::Ok), rollup.part(OutcomeKind::Error)]
+}
+
+fn values_hashes(rollup: &Rollup) -> ValuesHashes {
+    let whole = values_hash(rollup.values());
+    let of = |part: &Rollup| if part.count() == rollup.count() { whole } else { values_hash(part.values()) };
+    parts(rollup).map(|part| part.map_or(0, of))
 }
 
 fn numbers_hash(revision: u64, rollup: &Rollup, values_hash: u64) -> u64 {
@@ -109,6 +140,7 @@ fn sum(hashes: impl Iterator<Item = u64>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hourmark_model::domain::Outcome;
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
@@ -161,6 +193,8 @@ mod tests {
                 // Mostly small deltas.
                 let values = if late { &values[..] } else { &values[..1 + values.len() / 10] };
                 let mut delta = rollup_of(values, late);
+                let outcome = Outcome::new([None, Some(200), Some(200), Some(500)][doublings as usize % 4], None);
+                delta.record_with(outcome, values.iter().map(|value| ResponseTime(*value)), 0, &config);
                 (0..doublings).for_each(|_| delta.merge(&delta.clone(), &config));
                 expected.rollup.merge(&delta, &config);
                 expected.revision += 1;

@@ -17,8 +17,10 @@
 //! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and edges |
 //!
 //! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
+//! Version 4 has [`Erasures`] and [`BreakdownTotals`], and is written once a checkpoint had breakdowns.
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
+use super::breakdowns::BreakdownTotals;
 use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
@@ -31,6 +33,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const LAYOUT: &str = "partition state";
 const VERSION: u8 = 2;
 const VERSION_WITH_ERASURES: u8 = 3;
+const VERSION_WITH_BREAKDOWNS: u8 = 4;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -53,14 +56,16 @@ pub struct StateSummary {
     pub quarantined_entries: u64,
     /// The log's clock: the largest stamp of any entry up to `consumed`, ms since the epoch.
     pub clock_ms: u64,
-    /// How many rollups there are.
+    /// How many rollups of an app and hour there are.
     pub rollups: u64,
-    /// XOR of the hashes of all rollups and of the rows of quarantined entries.
+    /// XOR of the hashes of these rollups and of the rows of quarantined entries.
     pub rows_digest: u64,
     /// XOR of the hashes of all that is remembered of producers and edges.
     pub identities_digest: u64,
     /// What commands have done.
     pub erasures: Erasures,
+    /// The rollups by route and minute; `None` as long as released versions can read the state.
+    pub breakdowns: Option<BreakdownTotals>,
 }
 
 /// What commands have done to a partition's state.
@@ -114,6 +119,11 @@ impl StateSummary {
         EventTime(self.clock_ms).hour()
     }
 
+    /// The first hour whose minutes have not expired.
+    pub fn minutes_from(&self) -> Hour {
+        self.breakdowns.as_ref().map_or(Hour(0), |breakdowns| breakdowns.minutes_from)
+    }
+
     /// The position and membership that the log keeps for this state.
     pub fn durable(&self) -> Durable {
         Durable { position: self.consumed, membership: self.membership.clone() }
@@ -124,7 +134,7 @@ impl StateSummary {
         let rest = StateSummary { membership: None, rows_digest: 0, identities_digest: 0, ..self.clone() };
         Digest {
             consumed: self.offset(),
-            rollups: self.rows_digest,
+            rollups: self.rows_digest ^ self.breakdowns.as_ref().map_or(0, BreakdownTotals::digest),
             identities: self.identities_digest,
             counters: xxh3_64(&rest.encode()),
         }
@@ -133,7 +143,11 @@ impl StateSummary {
     /// Writes it.
     pub fn encode(&self) -> Vec<u8> {
         let has_erasures = self.erasures != Erasures::default();
-        let mut out = codec::begin(if has_erasures { VERSION_WITH_ERASURES } else { VERSION });
+        let mut out = codec::begin(match self.breakdowns {
+            Some(_) => VERSION_WITH_BREAKDOWNS,
+            None if has_erasures => VERSION_WITH_ERASURES,
+            None => VERSION,
+        });
         out.push(u8::from(self.consumed.is_some()));
         if let Some(consumed) = self.consumed {
             for number in [consumed.term.0, consumed.leader.0, consumed.offset.0] {
@@ -160,7 +174,9 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
-        if has_erasures {
+        if let Some(breakdowns) = &self.breakdowns {
+            out = postcard::to_extend(&(&self.erasures, breakdowns), out).expect("memory is there");
+        } else if has_erasures {
             out = postcard::to_extend(&self.erasures, out).expect("memory is there");
         }
         codec::seal(out).into()
@@ -168,12 +184,16 @@ impl StateSummary {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        if bytes.first() != Some(&VERSION_WITH_ERASURES) {
+        let Some(&version @ (VERSION_WITH_ERASURES | VERSION_WITH_BREAKDOWNS)) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
-        }
-        let mut reader = codec::open(LAYOUT, VERSION_WITH_ERASURES, bytes)?;
+        };
+        let mut reader = codec::open(LAYOUT, version, bytes)?;
         let summary = StateSummary::take(&mut reader)?;
-        Ok(StateSummary { erasures: reader.last_value()?, ..summary })
+        if version == VERSION_WITH_ERASURES {
+            return Ok(StateSummary { erasures: reader.last_value()?, ..summary });
+        }
+        let (erasures, breakdowns) = reader.last_value()?;
+        Ok(StateSummary { erasures, breakdowns: Some(breakdowns), ..summary })
     }
 
     /// Reads any version. Also returns whether the digest of the rows uses the current hash; if not, it has to be computed again.
@@ -213,6 +233,7 @@ impl StateSummary {
             rows_digest: reader.u64()?,
             identities_digest: reader.u64()?,
             erasures: Erasures::default(),
+            breakdowns: None,
         })
     }
 }
@@ -233,7 +254,10 @@ fn take_consumed(reader: &mut Reader<'_>) -> Result<LogPosition, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hourmark_model::format::golden;
+    use crate::rows::series::Bucket;
+    use crate::state::recent_row::rollup_hash;
+    use hourmark_model::domain::{Outcome, ResponseTime, Rollup, SketchConfig};
+    use hourmark_model::format::{StoredRollup, golden};
     use proptest::prelude::*;
 
     fn summary() -> StateSummary {
@@ -250,6 +274,7 @@ mod tests {
             rows_digest: 0x0123_4567_89ab_cdef,
             identities_digest: 7,
             erasures: Erasures::default(),
+            breakdowns: None,
         }
     }
 
@@ -259,6 +284,24 @@ mod tests {
         let erasures = Erasures { events: 300, revision_floor: 5, outcomes, ..Erasures::default() };
         let summary = StateSummary { erasures, ..summary() };
         golden::check("partition-state-v3", &summary.encode());
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
+    }
+
+    #[test]
+    fn layout_with_breakdowns_never_changes() {
+        let (mut breakdowns, mut rollup) = (BreakdownTotals::default(), Rollup::default());
+        for count in 1..100 {
+            let outcome = Outcome::new(Some(if count % 10 == 0 { 500 } else { 200 }), None);
+            rollup.record_with(outcome, [ResponseTime(count * 1000)].into_iter(), 0, &SketchConfig::default());
+            let stored = StoredRollup { revision: 1, rollup: rollup.clone() };
+            let bucket =
+                [Bucket::Day(Hour(24)), Bucket::Minutes(Hour(25)), Bucket::Minutes(Hour(26))][count as usize % 3];
+            // Also pins the hash and the size estimate of rollups with outcomes.
+            breakdowns.add(bucket, &rollup, rollup_hash(b"a", &stored));
+        }
+        breakdowns.minutes_from = Hour(25);
+        let summary = StateSummary { breakdowns: Some(breakdowns), ..summary() };
+        golden::check("partition-state-v4", &summary.encode());
         assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 

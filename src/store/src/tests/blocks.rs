@@ -5,8 +5,9 @@ use super::world::{CACHE_BYTES, Log, PARTITION, Replica, SKETCH, app, events, jo
 use crate::blocks::Blocks;
 use crate::blocks::packing::Packing;
 use crate::dedup::Limits;
+use crate::rows::series::Series;
 use crate::rows::sled::SledRows;
-use crate::rows::{RowBatch, RowStore, keys};
+use crate::rows::{RowBatch, RowStore};
 use hourmark_model::domain::{Hour, ResponseTime};
 use hourmark_model::format::StoredRollup;
 use proptest::prelude::*;
@@ -29,7 +30,9 @@ fn change(rows: &dyn RowStore, hours: impl IntoIterator<Item = u32>, revision: u
     (0..revision).for_each(|value| stored.rollup.record(ResponseTime(value * 99_999_989), false, &SKETCH));
     let changed: Vec<_> = hours.into_iter().map(|hour| (Hour(hour), &stored)).collect();
     let mut batch = RowBatch::default();
-    Packing { blocks: blocks(rows), running: running.map(Hour), batch: &mut batch }.put(&app("a"), &changed).unwrap();
+    Packing { blocks: blocks(rows), running: running.map(Hour), batch: &mut batch }
+        .put(&Series::of_app(&app("a")), &changed)
+        .unwrap();
     batch
 }
 
@@ -40,12 +43,12 @@ fn read(rows: &dyn RowStore) -> [Vec<(u32, u64)>; 3] {
         visited.push((hour.0, stored.revision));
         ControlFlow::Continue(())
     };
-    assert!(blocks(rows).visit(&app("a"), Hour(0)..Hour(u32::MAX), each).unwrap().is_continue());
+    assert!(blocks(rows).visit(&Series::of_app(&app("a")), Hour(0)..Hour(u32::MAX), each).unwrap().is_continue());
     while let page @ [.., (last, _)] = &blocks(rows).page(place).unwrap()[..] {
         paged.extend(page.iter().map(|((_, hour), stored)| (hour.0, stored.revision)));
         place = Some(last.clone());
     }
-    let found = blocks(rows).find(&app("a"), &(0..4000).map(Hour).collect::<Vec<_>>()).unwrap();
+    let found = blocks(rows).find(&Series::of_app(&app("a")), &(0..4000).map(Hour).collect::<Vec<_>>()).unwrap();
     [visited, paged, found.into_iter().map(|(hour, stored)| (hour.0, stored.revision)).collect()]
 }
 
@@ -126,7 +129,10 @@ async fn one_row_an_hour() -> (MemoryDisk, Log) {
     replica.state.flush().await.unwrap();
     let (rows, mut batch) = (&*replica.state.shared.rows, RowBatch::default());
     for ((app, hour), (revision, rollup)) in log.model.rollups.clone() {
-        batch.put(blocks(rows).key(&keys::rollup(&app, hour)), StoredRollup { revision, rollup }.encode().into());
+        batch.put(
+            blocks(rows).key(&Series::of_app(&app).suffix(hour)),
+            StoredRollup { revision, rollup }.encode().into(),
+        );
     }
     rows.apply(batch).and_then(|()| rows.flush()).unwrap();
     assert_eq!(block_keys(rows).len(), 5000);

@@ -410,7 +410,7 @@ async fn a_damaged_row_stops_the_node_and_leaves_a_marker() {
     replica.state.flush().await.unwrap();
     replica.restart(Crash::PowerCut);
     let rows = &replica.state.shared.rows;
-    let suffix = crate::rows::keys::rollup(&app("app 1"), hourmark_model::domain::Hour(490_002));
+    let suffix = crate::rows::series::Series::of_app(&app("app 1")).suffix(hourmark_model::domain::Hour(490_002));
     let key = replica.state.shared.key(1, &suffix);
     let mut value = rows.get(&key).unwrap().unwrap();
     value[9] ^= 4;

@@ -28,8 +28,8 @@ const WARM_UP_REQUESTS: usize = 4;
 /// connection sends its next request as soon as the previous one is acknowledged. With --rate, requests follow a fixed
 /// schedule, and latency is measured from the scheduled time, even if a request is sent late.
 ///
-/// When all events are aggregated, the command queries every hour of every app. Counts, sums, minimums and maximums must
-/// match the events exactly, and quantiles must be within their error bounds. Otherwise the exit code is 1.
+/// When all events are aggregated, the command queries every hour of every app. Counts, error counts, sums, minimums and
+/// maximums must match the events exactly, and quantiles must be within their error bounds. Otherwise the exit code is 1.
 ///
 /// With --spawn, the command starts the nodes itself and also measures their CPU time, memory and disk usage. It then sends
 /// requests of up to 100 events only to partition leaders, as a client that reads /v1/cluster would. Larger requests go to
@@ -44,6 +44,9 @@ Examples:
 
   # Send ten million events in the binary format
   hourmark bench --spawn 3 --events 10M --format binary
+
+  # Send live traffic with 20 routes per app, statuses and errors
+  hourmark bench --spawn 3 --live --routes 20
 
   # Measure latency at one million events per second
   hourmark bench --spawn 3 --rate 1M
@@ -74,8 +77,8 @@ pub struct Arguments {
     pub(super) spawn: Spawn,
     #[command(flatten)]
     pub(super) workload: Workload,
-    /// Send the events in this NDJSON file (plain or compressed) instead of generated events. Verification fails if the
-    /// cluster already has events for the same apps
+    /// Send the events in this NDJSON file (plain or compressed) instead of generated events, without their optional fields.
+    /// Verification fails if the cluster already has events for the same apps
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub(super) replay: Option<PathBuf>,
     /// Write the events to this NDJSON file instead of sending them, for example to benchmark another system
@@ -164,7 +167,7 @@ impl Arguments {
         let (apps, mut line) = (self.workload.app_names(run), Vec::new());
         for event in self.workload.events(0, self.workload.events) {
             line.clear();
-            put_line(&mut line, &apps[event.app as usize], event.time, event.value);
+            put_line(&mut line, &apps[event.app as usize], event);
             file.write_all(&line).map_err(failed)?;
         }
         file.flush().map_err(failed)

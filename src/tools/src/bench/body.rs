@@ -1,10 +1,10 @@
 //! Builds the bodies of requests before the clock starts.
 
 use super::truth::Truth;
-use super::workload::{Event, count};
+use super::workload::{Event, Request, count};
 use bytes::Bytes;
 use hourmark_cli::body_format::BodyFormat;
-use hourmark_model::domain::{EventTime, NS_PER_MS, ResponseTime, civil_from_days};
+use hourmark_model::domain::{Details, EventTime, NS_PER_MS, Outcome, ResponseTime, civil_from_days};
 use hourmark_model::format::BatchBuilder;
 use std::panic::resume_unwind;
 use std::sync::mpsc::sync_channel;
@@ -62,7 +62,7 @@ pub fn build(
             let mut writer = Writer::new(format);
             let events = chunks.into_iter().flatten();
             let bodies = events.filter_map(|event| {
-                writer.add(&apps[event.app as usize], event.time, event.value);
+                writer.add(&apps[event.app as usize], event);
                 (writer.events as usize == events_max).then(|| writer.finish())
             });
             let mut bodies: Vec<_> = bodies.collect();
@@ -98,11 +98,23 @@ impl Writer {
         Writer { format, text: Vec::new(), batch: BatchBuilder::default(), events: 0 }
     }
 
-    fn add(&mut self, app: &str, time: EventTime, value: ResponseTime) {
+    fn add(&mut self, app: &str, event: Event) {
         self.events += 1;
         match self.format {
-            BodyFormat::Binary => self.batch.add(app, time, value),
-            BodyFormat::Ndjson => put_line(&mut self.text, app, time, value),
+            BodyFormat::Binary => {
+                self.batch.add(app, event.time, event.value);
+                if let Some(request) = event.request {
+                    let outcome = Outcome::new(Some(request.status()), Some(request.has_failed));
+                    let route = &request.path();
+                    self.batch.describe_last(&Details {
+                        method: request.method(),
+                        route,
+                        outcome,
+                        ..Details::default()
+                    });
+                }
+            }
+            BodyFormat::Ndjson => put_line(&mut self.text, app, event),
         }
     }
 
@@ -117,14 +129,24 @@ impl Writer {
 }
 
 /// Writes one line as most services would.
-pub fn put_line(out: &mut Vec<u8>, app: &str, time: EventTime, value: ResponseTime) {
+pub fn put_line(out: &mut Vec<u8>, app: &str, event: Event) {
     out.extend_from_slice(b"{\"app_id\":\"");
     put_escaped(out, app);
     out.extend_from_slice(b"\",\"timestamp\":\"");
-    put_time(out, time);
+    put_time(out, event.time);
     out.extend_from_slice(b"\",\"response_time_ms\":");
-    put_ms(out, value);
+    put_ms(out, event.value);
+    if let Some(request) = event.request {
+        put_request(out, request);
+    }
     out.extend_from_slice(b"}\n");
+}
+
+fn put_request(out: &mut Vec<u8>, request: Request) {
+    use std::io::Write as _;
+    let (method, route, status, error) = (request.method(), request.path(), request.status(), request.has_failed);
+    write!(out, r#","method":"{method}","route":"{route}","status":{status},"error":{error}"#)
+        .expect("writing into memory cannot fail");
 }
 
 /// Only quotes and backslashes need an escape: app ids have no control characters.
@@ -183,12 +205,16 @@ fn put_digits(out: &mut Vec<u8>, mut value: u64, digits: usize) {
 mod tests {
     use super::*;
 
+    fn event(time: u64, value: u64) -> Event {
+        Event { app: 0, time: EventTime(time), value: ResponseTime(value), request: None }
+    }
+
     #[test]
     fn lines_are_what_services_write() {
         let mut text = Vec::new();
-        put_line(&mut text, "checkout", EventTime(1_795_378_503_123), ResponseTime(12_750_000));
-        put_line(&mut text, "a", EventTime(0), ResponseTime(0));
-        put_line(&mut text, "a\"\\", EventTime(7), ResponseTime(1_000_000_001));
+        put_line(&mut text, "checkout", event(1_795_378_503_123, 12_750_000));
+        put_line(&mut text, "a", event(0, 0));
+        put_line(&mut text, "a\"\\", event(7, 1_000_000_001));
         let expected = concat!(
             "{\"app_id\":\"checkout\",\"timestamp\":\"2026-11-22T20:15:03.123Z\",\"response_time_ms\":12.75}\n",
             "{\"app_id\":\"a\",\"timestamp\":\"1970-01-01T00:00:00.000Z\",\"response_time_ms\":0}\n",
@@ -198,12 +224,23 @@ mod tests {
     }
 
     #[test]
+    fn both_formats_carry_the_optional_fields() {
+        let failed = Event { request: Some(Request { route: 3, has_failed: true }), ..event(0, 0) };
+        let [line, batch] = [BodyFormat::Ndjson, BodyFormat::Binary].map(|format| {
+            let bodies = build(std::iter::once(failed), &["a".to_owned()], format, 1, &mut Truth::new(1), |_| ());
+            String::from_utf8_lossy(&bodies[0].bytes).into_owned()
+        });
+        let fields = r#":0,"method":"POST","route":"/api/resource-3/{id}","status":500,"error":true}"#;
+        assert!(line.trim_end().ends_with(fields), "{line}");
+        assert!(batch.contains("POST /api/resource-3/{id}"), "{batch:?}");
+    }
+
+    #[test]
     fn bodies_hold_all_events_and_the_last_one_the_rest() {
-        let event = Event { app: 0, time: EventTime(5), value: ResponseTime(7) };
         let apps = ["a".to_owned()];
         for format in [BodyFormat::Ndjson, BodyFormat::Binary] {
             let mut truth = Truth::new(1);
-            let bodies = build(std::iter::repeat_n(event, 25), &apps, format, 10, &mut truth, |_| {});
+            let bodies = build(std::iter::repeat_n(event(5, 7), 25), &apps, format, 10, &mut truth, |_| {});
             assert_eq!(bodies.iter().map(|body| body.events).collect::<Vec<_>>(), [10, 10, 5]);
             assert_eq!(truth.events(), 25);
         }
@@ -212,10 +249,10 @@ mod tests {
     #[test]
     fn events_stay_in_order_over_many_chunks() {
         let count = 3 * CHUNK_EVENTS as u64 + 7;
-        let events = (0..count).map(|time| Event { app: 0, time: EventTime(time), value: ResponseTime(1) });
+        let events = (0..count).map(|time| event(time, 1));
         let (apps, mut truth, mut reported) = (["a".to_owned()], Truth::new(1), 0);
         let mut expected = Vec::new();
-        events.clone().for_each(|event| put_line(&mut expected, "a", event.time, event.value));
+        events.clone().for_each(|event| put_line(&mut expected, "a", event));
         for events_max in [10, 2 * CHUNK_EVENTS + 1] {
             let bodies =
                 build(events.clone(), &apps, BodyFormat::Ndjson, events_max, &mut truth, |done| reported = done);

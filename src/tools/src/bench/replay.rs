@@ -35,7 +35,7 @@ pub fn read(path: &Path) -> Result<Replay, Failure> {
                     replay.apps.push(event.app_id.to_string());
                     u32::try_from(replay.apps.len() - 1).expect("fewer apps than 2^32")
                 });
-                replay.events.push(Event { app, time: event.time, value: event.response_time });
+                replay.events.push(Event { app, time: event.time, value: event.response_time, request: None });
             }
             Err(reason) => {
                 let message = format!("{} line {line_number}: {reason}", path.display());

@@ -7,8 +7,15 @@ use std::collections::BTreeMap;
 /// All values that were sent, by app and hour.
 #[derive(Debug)]
 pub struct Truth {
-    apps: Vec<BTreeMap<Hour, Vec<u64>>>,
+    apps: Vec<BTreeMap<Hour, Sent>>,
     events: u64,
+}
+
+/// The events of an app's hour.
+#[derive(Debug, Clone, Default)]
+struct Sent {
+    values: Vec<u64>,
+    error_count: Option<u64>,
 }
 
 /// The exact numbers of an app's hour.
@@ -16,7 +23,9 @@ pub struct Truth {
 pub struct Expected {
     /// Number of events.
     pub count: u64,
-    /// Their sum.
+    /// Number of failures; `None` if no event has an outcome.
+    pub error_count: Option<u64>,
+    /// The sum of the response times.
     pub sum_ms: f64,
     /// The smallest.
     pub min_ms: f64,
@@ -38,7 +47,11 @@ impl Truth {
         if app >= self.apps.len() {
             self.apps.resize(app + 1, BTreeMap::new());
         }
-        self.apps[app].entry(event.time.hour()).or_default().push(event.value.0);
+        let sent = self.apps[app].entry(event.time.hour()).or_default();
+        sent.values.push(event.value.0);
+        if let Some(request) = event.request {
+            *sent.error_count.get_or_insert(0) += u64::from(request.has_failed);
+        }
         self.events += 1;
     }
 
@@ -55,7 +68,7 @@ impl Truth {
     /// Removes an app and returns the numbers of its hours, oldest first.
     pub fn take(&mut self, app: usize) -> Vec<(Hour, Expected)> {
         let hours = std::mem::take(&mut self.apps[app]);
-        hours.into_iter().map(|(hour, values)| (hour, Expected::of(values))).collect()
+        hours.into_iter().map(|(hour, sent)| (hour, Expected::of(sent))).collect()
     }
 
     /// Removes an app's hour and returns its numbers, if there are any.
@@ -65,11 +78,12 @@ impl Truth {
 }
 
 impl Expected {
-    fn of(mut values: Vec<u64>) -> Expected {
+    fn of(Sent { mut values, error_count }: Sent) -> Expected {
         values.sort_unstable();
         let ms = |value: Option<&u64>| ResponseTime(value.copied().unwrap_or_default()).as_ms();
         Expected {
             count: values.len() as u64,
+            error_count,
             sum_ms: ms_from_ns(values.iter().map(|value| u128::from(*value)).sum()),
             min_ms: ms(values.first()),
             max_ms: ms(values.last()),
@@ -94,7 +108,7 @@ mod tests {
     fn numbers_are_exact_and_by_hour() {
         let mut truth = Truth::new(1);
         for (time, value) in [(0, 3_000_000), (5, 1_500_000), (3_600_000, 7)] {
-            truth.add(Event { app: 0, time: EventTime(time), value: ResponseTime(value) });
+            truth.add(Event { app: 0, time: EventTime(time), value: ResponseTime(value), request: None });
         }
         assert_eq!(truth.hours(0).map(|hour| hour.0).collect::<Vec<_>>(), [0, 1]);
         let hours = truth.take(0);

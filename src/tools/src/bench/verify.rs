@@ -67,6 +67,7 @@ struct Page {
 struct Row {
     hour: String,
     count: u64,
+    error_count: Option<u64>,
     sum_ms: f64,
     average_ms: f64,
     min_ms: f64,
@@ -142,6 +143,10 @@ impl Row {
         if self.count != expected.count {
             return Some(format!("count is {}, expected {}", self.count, expected.count));
         }
+        if self.error_count != expected.error_count {
+            let text = |count: Option<u64>| count.map_or("null".to_owned(), |count| count.to_string());
+            return Some(format!("error_count is {}, expected {}", text(self.error_count), text(expected.error_count)));
+        }
         for (name, is, must) in [
             ("sum_ms", self.sum_ms, expected.sum_ms),
             ("min_ms", self.min_ms, expected.min_ms),
@@ -170,7 +175,7 @@ impl Row {
 
 #[cfg(test)]
 mod tests {
-    use super::super::workload::Event;
+    use super::super::workload::{Event, Request};
     use super::*;
     use hourmark_model::domain::{EventTime, ResponseTime};
 
@@ -183,16 +188,29 @@ mod tests {
     }
 
     fn check(rows: &[String]) -> Verification {
+        check_with(None, rows)
+    }
+
+    fn check_with(request: Option<Request>, rows: &[String]) -> Verification {
         let apps = ["a".to_owned()];
         let mut truth = Truth::new(1);
         for value in [3_000_000, 1_500_000] {
-            truth.add(Event { app: 0, time: EventTime(0), value: ResponseTime(value) });
+            truth.add(Event { app: 0, time: EventTime(0), value: ResponseTime(value), request });
         }
         let state = RefCell::new((truth, Verification::default()));
         let check = Check { apps: &apps, questions: vec![(0, Hour(0), Hour(0))], state };
         let body = format!(r#"{{"hours":[{}]}}"#, rows.join(",")).into();
         check.answer(0, &Response { status: 200, body }, Duration::ZERO).unwrap();
         check.state.into_inner().1
+    }
+
+    #[test]
+    fn error_counts_are_compared() {
+        let failed = Some(Request { route: 0, has_failed: true });
+        let with_errors = [row(2, 4.5, 2.25).replace(r#""count""#, r#""error_count":2,"count""#)];
+        assert_eq!(check_with(failed, &with_errors).rollups, 1);
+        assert!(check(&with_errors).differences[0].ends_with("error_count is 2, expected null"));
+        assert!(check_with(failed, &[row(2, 4.5, 2.25)]).differences[0].ends_with("error_count is null, expected 2"));
     }
 
     #[test]

@@ -2,13 +2,16 @@
 
 use super::random::{Random, Zipf};
 use cluster::environment::{SystemClock, WallClock};
-use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, ResponseTime};
+use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, MS_PER_MINUTE, ResponseTime};
 
 /// Events come up to so many ms after their time, as clocks differ and services send in batches.
 const JITTER_MS: u64 = 2_000;
 
 /// Limit for the hours by which a late event is late.
 const LATE_HOURS_MAX: u64 = 3;
+
+/// With `--routes`, one in this many requests fails.
+const FAILURE_ONE_IN: u64 = 100;
 
 /// Describes the events to generate.
 #[derive(Debug, Clone, clap::Args)]
@@ -29,6 +32,13 @@ pub struct Workload {
     /// First hour of the timestamps, in UTC [default: --hours before the current hour]
     #[arg(long, value_name = "YYYY-MM-DDThh", value_parser = hour)]
     pub first_hour: Option<Hour>,
+    /// Put all timestamps in the minute before the run, like live traffic
+    #[arg(long, conflicts_with_all = ["hours", "first_hour"])]
+    pub live: bool,
+    /// Number of routes per app. If it is not 0, each event also has a method, a route, a status and an error flag, and about
+    /// 1% of the events are failures
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    pub routes: u16,
     /// Median response time in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 20.0, value_parser = positive)]
     pub median_ms: f64,
@@ -95,6 +105,34 @@ pub struct Event {
     pub time: EventTime,
     /// How long it took.
     pub value: ResponseTime,
+    /// Its optional fields.
+    pub request: Option<Request>,
+}
+
+/// The optional fields of a generated event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Request {
+    /// The index of its route.
+    pub route: u16,
+    /// Whether it failed.
+    pub has_failed: bool,
+}
+
+impl Request {
+    /// The method, which depends only on the route.
+    pub fn method(self) -> &'static str {
+        if self.route % 4 == 3 { "POST" } else { "GET" }
+    }
+
+    /// The route template. The rules for IDs leave it unchanged.
+    pub fn path(self) -> String {
+        format!("/api/resource-{}/{{id}}", self.route)
+    }
+
+    /// The HTTP status.
+    pub fn status(self) -> u64 {
+        if self.has_failed { 500 } else { 200 }
+    }
 }
 
 impl Workload {
@@ -122,7 +160,11 @@ impl Workload {
             apps.swap(place, random.below(place as u64 + 1) as usize);
         }
         let zipf = Zipf::new(apps.len(), self.zipf);
-        let (start, span) = (self.hours().start.start().0, u64::from(self.hours) * MS_PER_HOUR);
+        let (start, span) = if self.live {
+            (WallClock::new(SystemClock).now_ms().saturating_sub(MS_PER_MINUTE), MS_PER_MINUTE)
+        } else {
+            (self.hours().start.start().0, u64::from(self.hours) * MS_PER_HOUR)
+        };
         let workload = self.clone();
         (0..warm_up + count).map(move |index| {
             let (random, in_order) = match index.checked_sub(warm_up) {
@@ -136,7 +178,12 @@ impl Workload {
             let time = EventTime((start + (progress * span as f64) as u64).saturating_sub(delay).max(start));
             let hundredths = workload.median_ms * 100.0 * (workload.sigma * random.normal()).exp();
             let value = ResponseTime((hundredths.min(1e13) as u64 * 10_000).min(ResponseTime::MAX.0));
-            Event { app: apps[zipf.draw(random)], time, value }
+            let app = apps[zipf.draw(random)];
+            let request = (workload.routes > 0).then(|| Request {
+                route: random.below(u64::from(workload.routes)) as u16,
+                has_failed: random.below(FAILURE_ONE_IN) == 0,
+            });
+            Event { app, time, value, request }
         })
     }
 }
@@ -173,6 +220,17 @@ mod tests {
             let is_own = |event: &&Event| hour(event) == own;
             assert!(events.iter().filter(is_own).count() > 950, "those of hour {own}, but for a jitter of seconds");
         }
+    }
+
+    #[test]
+    fn live_events_span_a_minute_and_have_routes_only_on_request() {
+        assert!(workload(&[]).events(0, 100).all(|event| event.request.is_none()));
+        let events: Vec<_> = workload(&["--live", "--routes", "3"]).events(1000, 9000).collect();
+        let times = events.iter().map(|event| event.time.0);
+        assert!(times.clone().max().unwrap() - times.min().unwrap() <= MS_PER_MINUTE);
+        let requests = events.iter().map(|event| event.request.unwrap());
+        assert_eq!(requests.clone().map(|request| request.route).max(), Some(2));
+        assert!((50..200).contains(&requests.filter(|request| request.has_failed).count()));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use super::Arguments;
 use crate::failure::{Exit, Failure};
 use crate::output::times::{Cut, Step};
 use crate::queries::client::{QueryClient, unreadable};
-use crate::queries::flags::Parameters;
+use crate::queries::flags::{Parameters, Range};
 use crate::queries::row::Row;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::Hour;
@@ -26,20 +26,49 @@ pub struct Found {
     pub cut: Option<Cut>,
     /// The cursor of the next page of hours.
     pub next: Option<String>,
+    /// Whether the app had too many routes. It is present only if a route was selected.
+    pub overflowed: Option<bool>,
+}
+
+impl Found {
+    /// Parses the rollups.
+    pub fn rows(&self) -> Result<Vec<Row>, Failure> {
+        self.rollups.iter().map(|rollup| Row::read(rollup)).collect()
+    }
+}
+
+/// Returns the parameters of the time range, without the comparison.
+pub fn time_range(arguments: &Arguments, step: Step) -> Parameters {
+    let range = &arguments.range;
+    if is_last_hour(range, step) {
+        vec![("last", Some("1h".to_owned())), ("tz", range.zone())]
+    } else {
+        range.parameters(None)
+    }
+}
+
+/// Whether the range defaults to the last hour: all minutes of an app would be too many for one series.
+fn is_last_hour(range: &Range, step: Step) -> bool {
+    matches!(step, Step::Minute | Step::FiveMinutes)
+        && range.from().is_none()
+        && range.to().is_none()
+        && range.last().is_none()
 }
 
 /// At least one rollup.
 pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step) -> Result<Found, Failure> {
     let question = RangeQuery { asker, arguments };
     let range = &arguments.range;
-    let (from, to, last) = (range.from(), range.to(), range.last());
+    let (from, to, last) = (range.from(), range.to(), range.last().or(is_last_hour(range, step).then_some("1h")));
     // An empty time, as of a variable that is not set, counts as not given.
     let is_fixed = from.iter().chain(&to).all(|time| time.is_empty() || Hour::parse_border(time).is_some());
     let found = match step {
         Step::Total => question.total().await?,
-        _ if arguments.measures.has_shares() => question.series(step).await?,
+        _ if arguments.measures.has_shares() || arguments.filter.route.is_some() => question.series(step).await?,
         Step::Hour => question.hours(arguments.measures.quantiles.clone()).await?,
-        Step::Day if is_fixed && last.is_none() && range.tz.is_none() => question.days().await?,
+        Step::Day if is_fixed && last.is_none() && range.tz.is_none() && arguments.filter.is_empty() => {
+            question.days().await?
+        }
         _ => question.series(step).await?,
     };
     if !found.rollups.is_empty() {
@@ -47,24 +76,34 @@ pub async fn rollups(asker: &QueryClient<'_>, arguments: &Arguments, step: Step)
     }
     let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
+    let app = format!("app {:?}{}", arguments.app, arguments.filter.label());
     let Some(cut) = found.cut else {
-        return Err(Failure::new(Exit::NotFound, format!("no events for app {:?}{range}", arguments.app)));
+        return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
     };
     let note = note(asker, arguments, step, &cut).await;
     let what = if cut.answered.from == cut.answered.to { "whole window" } else { "events" };
-    Err(Failure::new(Exit::NotFound, format!("no {what} for app {:?}{range}\n{note}", arguments.app)))
+    Err(Failure::new(Exit::NotFound, format!("no {what} for {app}{range}\n{note}")))
 }
 
-/// What to say of a cut, and how to do without it if there are quarters.
+/// A longer relative range gets no hint to use minutes: rounding changes it little, and it would have too many rows.
+const HINTED_MINUTES_MAX: i64 = 120;
+
+/// Returns the note about a rounded range, with a hint if a smaller step avoids the rounding.
 pub async fn note(asker: &QueryClient<'_>, arguments: &Arguments, step: Step, cut: &Cut) -> String {
-    let note = arguments.range.clock().cut(cut);
+    let clock = arguments.range.clock();
+    let note = clock.cut(cut);
+    let is_relative = arguments.range.last().is_some();
+    let minutes = clock.place(&cut.asked.to, Step::Minute) - clock.place(&cut.asked.from, Step::Minute);
+    let needs_hint = !is_relative || minutes <= HINTED_MINUTES_MAX;
     match step {
         Step::Quarter if cut.is_in_hours() => format!(
             "note: some of these hours have no 15-minute windows, so the result is in whole hours, {}",
-            arguments.range.clock().range(&cut.answered)
+            clock.range(&cut.answered)
         ),
-        Step::Hour if arguments.range.last().is_none() && (RangeQuery { asker, arguments }).has_whole_total().await => {
-            note + "\nFor exactly this range, use --step 15m or --step total."
+        Step::Hour if needs_hint && (RangeQuery { asker, arguments }).has_whole_total().await => {
+            let is_in_quarters = [&cut.asked.from, &cut.asked.to].iter().all(|time| clock.at(time).minute() % 15 == 0);
+            let finer = if is_in_quarters && !is_relative { Step::Quarter } else { Step::Minute };
+            format!("{note}\nFor exactly this range, use --step {} or --step total.", finer.name())
         }
         _ => note,
     }
@@ -80,7 +119,11 @@ impl RangeQuery<'_> {
     async fn hours(&self, quantiles: Option<String>) -> Result<Found, Failure> {
         let mut all = Found::default();
         loop {
-            let page = vec![("q", quantiles.clone()), ("cursor", all.next.take())];
+            let page = vec![
+                ("q", quantiles.clone()),
+                ("cursor", all.next.take()),
+                ("outcome", self.arguments.filter.outcome.clone()),
+            ];
             let page: Found = self.get("hours", [self.arguments.range.parameters(None), page]).await?;
             all.rollups.extend(page.rollups);
             (all.cut, all.next) = (all.cut.or(page.cut), page.next);
@@ -109,16 +152,18 @@ impl RangeQuery<'_> {
             let from = from.filter(|from| is_before(&own_from, from)).unwrap_or(&own_from);
             let to = to.filter(|to| is_before(to, &own_to)).unwrap_or(&own_to);
             let range = vec![("from", Some(from.to_owned())), ("to", Some(to.to_owned()))];
-            self.get::<Box<RawValue>>("summary", [range, self.arguments.measures.parameters()]).await
+            self.get::<Box<RawValue>, 2>("summary", [range, self.arguments.measures.parameters()]).await
         });
         let rollups = stream::iter(summaries).buffered(DAYS_AT_ONCE).try_collect().await?;
         Ok(Found { rollups, ..hours })
     }
 
     async fn total(&self) -> Result<Found, Failure> {
-        let Arguments { range, measures, compare, .. } = self.arguments;
-        let total: Box<RawValue> = self.get("summary", [range.parameters(*compare), measures.parameters()]).await?;
-        Ok(Found { cut: Row::read(&total)?.cut, rollups: vec![total], next: None })
+        let Arguments { range, filter, measures, compare, .. } = self.arguments;
+        let parameters = [range.parameters(*compare), filter.parameters(), measures.parameters()];
+        let total: Box<RawValue> = self.get("summary", parameters).await?;
+        let row = Row::read(&total)?;
+        Ok(Found { cut: row.cut, rollups: vec![total], next: None, overflowed: row.overflowed })
     }
 
     /// Whether the range as a whole is answered without a cut.
@@ -127,25 +172,30 @@ impl RangeQuery<'_> {
     }
 
     async fn series(&self, step: Step) -> Result<Found, Failure> {
-        let Arguments { app, range, measures, .. } = self.arguments;
-        let (mut given, clock) = (range.parameters(None), range.clock());
+        let Arguments { app, range, filter, measures, .. } = self.arguments;
+        let (mut given, clock) = (time_range(self.arguments, step), range.clock());
         // A series does not tell an unknown app from one without events in the range. This does.
         let to = range.to().filter(|_| range.from().is_none());
         let first = vec![("to", to), ("tz", range.zone())];
         let first: Found = self.get("hours", [first, vec![("limit", Some("1".to_owned()))]]).await?;
         let Some(hour) = first.rollups.first() else { return Ok(first) };
-        // Without a range a series is of one day, and this command of all: from the app's first step to its last.
-        if range.from().is_none() && range.last().is_none() {
+        // Without a range a series is of one day, and this command of all: from the app's first step to its last. Minutes
+        // would be too many.
+        if range.from().is_none() && range.last().is_none() && !matches!(step, Step::Minute | Step::FiveMinutes) {
             given.push(("from", Some(clock.around(&Row::read(hour)?.from, step).0)));
             if range.to().is_none() {
                 given.push(("to", self.asker.app(app).await?.map(|app| clock.around(&app.last_hour, step).1)));
             }
         }
         given.push(("step", Some(step.name().to_owned())));
-        self.get("series", [given, measures.parameters()]).await
+        self.get("series", [given, filter.parameters(), measures.parameters()]).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, what: &str, parameters: [Parameters; 2]) -> Result<T, Failure> {
+    async fn get<T: DeserializeOwned, const N: usize>(
+        &self,
+        what: &str,
+        parameters: [Parameters; N],
+    ) -> Result<T, Failure> {
         let mut parameters = parameters.concat();
         parameters.push(("app_id", Some(self.arguments.app.clone())));
         self.asker.get(what, parameters).await

@@ -12,11 +12,11 @@ use crate::output::times::{Cut, Step};
 use crate::output::{Format, Output};
 use crate::process::tell;
 use crate::queries::client::{QueryClient, QueryFlags};
-use crate::queries::flags::{Compare, Measures, Range};
-use crate::queries::hints;
+use crate::queries::flags::{Compare, Filter, Measures, Range};
+use crate::queries::{hints, notes};
 use show::View;
 
-/// Show an app's response times over time
+/// Show an app's response times and errors over time
 ///
 /// Count, sum, average, minimum and maximum are exact. Quantiles are within the cluster's relative accuracy (1% by default).
 /// The result includes every event that was acknowledged before the query, even in the current hour.
@@ -28,6 +28,8 @@ Examples:
   # The last 24 hours, with a chart in a terminal
   hourmark query checkout --last 24h
   hourmark query checkout --from yesterday --to today --tz Europe/Paris
+  # The failed requests of one route, minute by minute
+  hourmark query checkout --step 1m --route 'POST /pay' --outcome error
   # One row per day
   hourmark query checkout --from 2026-11-01 --step day
   # The last 7 days compared with the 7 days before
@@ -44,7 +46,8 @@ pub struct Arguments {
     /// App name, as listed by `hourmark apps`
     #[arg(value_name = "APP")]
     app: String,
-    /// Time span of each row. Weeks start on Monday. 15m requires `hourmark settings --window 15m` [default: hour]
+    /// Time span of each row. Weeks start on Monday. 1m and 5m work for recent data, and their default range is the last hour.
+    /// 15m for older data requires `hourmark settings --window 15m` [default: hour]
     #[arg(long, value_enum)]
     step: Option<Step>,
     /// Compare the total with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
@@ -55,6 +58,8 @@ pub struct Arguments {
     #[command(flatten)]
     range: Range,
     #[command(flatten)]
+    filter: Filter,
+    #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
     asking: QueryFlags,
@@ -62,7 +67,7 @@ pub struct Arguments {
 
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
-    let Arguments { app, range, .. } = arguments;
+    let Arguments { app, range, filter, .. } = arguments;
     if app.is_empty() {
         return Err(Failure::new(Exit::Usage, "the app name is empty; run `hourmark apps` to list the apps"));
     }
@@ -74,7 +79,14 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let found = match fetch::rollups(&asker, arguments, step).await {
         Err(Failure { exit: exit @ Exit::NotFound, message }) => {
-            return Err(Failure::new(exit, message + &hints::for_app(&asker, app, &clock).await));
+            let hint = hints::for_events(&asker, app, filter, fetch::time_range(arguments, step), &clock).await;
+            return Err(Failure::new(exit, message + &hint));
+        }
+        Err(Failure { exit: exit @ Exit::Usage, message })
+            if step == Step::Quarter && message.contains("no minutes") =>
+        {
+            let advice = "\nTo keep 15-minute windows of new data for longer, run `hourmark settings --window 15m`.";
+            return Err(Failure::new(exit, message + advice));
         }
         found => found?,
     };
@@ -84,10 +96,13 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let is_in_hours =
         step == Step::Quarter && format == Format::Table && found.cut.as_ref().is_some_and(Cut::is_in_hours);
     let shown = if is_in_hours { Step::Hour } else { step };
-    let view = View { app, step: shown, has_quantiles, clock: &clock, screen: Screen::of_stdout() };
+    let view = View { app, filter, step: shown, has_quantiles, clock: &clock, screen: Screen::of_stdout() };
     output::print(&view.render(&found, format)?)?;
     if let Some(cut) = &found.cut {
         tell(fetch::note(&asker, arguments, step, cut).await);
     }
+    // JSON output passes on rollups that this version cannot parse.
+    let rows = found.rows().unwrap_or_default();
+    notes::estimates(&rows).into_iter().chain(notes::overflow(found.overflowed)).for_each(tell);
     Ok(())
 }

@@ -3,10 +3,11 @@
 use super::fetch::Found;
 use crate::failure::Failure;
 use crate::output::screen::Screen;
-use crate::output::statistics::{Statistic, decimals};
+use crate::output::statistics::{Statistic, decimals, status_column};
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::{Clock, Cut, Step, Times};
 use crate::output::{Format, Table, chart, json, table};
+use crate::queries::flags::Filter;
 use crate::queries::row::Row;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -17,6 +18,7 @@ const BAR_WIDTH: usize = 24;
 /// How rollups are shown.
 pub struct View<'a> {
     pub app: &'a str,
+    pub filter: &'a Filter,
     pub step: Step,
     /// Whether quantiles were named.
     pub has_quantiles: bool,
@@ -32,21 +34,22 @@ struct Document<'a> {
     rollups: BTreeMap<String, &'a [Box<RawValue>]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cut: Option<&'a Cut>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overflowed: Option<bool>,
 }
 
 impl View<'_> {
     /// Formats at least one rollup.
     pub fn render(&self, found: &Found, format: Format) -> Result<String, Failure> {
-        let rows = || found.rollups.iter().map(|rollup| Row::read(rollup)).collect::<Result<Vec<_>, _>>();
         Ok(match (format, self.step) {
             (Format::Json, Step::Total) => json(&found.rollups[0]),
             (Format::Json, step) => {
                 let rollups = BTreeMap::from([(step.json_field(), &found.rollups[..])]);
-                json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref() })
+                json(&Document { app_id: self.app, rollups, cut: found.cut.as_ref(), overflowed: found.overflowed })
             }
-            (Format::Csv, _) => Table::of(rows()?.iter().map(csv_columns)).to_csv(),
-            (Format::Table, Step::Total) => self.total(&rows()?[0]),
-            (Format::Table, _) => self.steps(&rows()?.iter().collect::<Vec<_>>()),
+            (Format::Csv, _) => Table::of(found.rows()?.iter().map(csv_columns)).to_csv(),
+            (Format::Table, Step::Total) => self.total(&found.rows()?[0]),
+            (Format::Table, _) => self.steps(&found.rows()?.iter().collect::<Vec<_>>()),
         })
     }
 
@@ -59,8 +62,10 @@ impl View<'_> {
             columns.push(Column::left("state", 3, rows.iter().map(|row| row.state.clone().unwrap_or_default())));
         }
         columns.extend(Statistic::all(rows).into_iter().map(|figure| figure.column(rows, self.has_quantiles)));
+        columns.extend(status_column(rows));
         let names = Column::left(step.noun(), NEEDED, labels.iter().cloned());
-        let title = screen.wrap(&format!("{app} by {} ({}), times in ms", step.noun(), clock.zone()));
+        let title =
+            screen.wrap(&format!("{app}{} by {} ({}), times in ms", self.filter.label(), step.noun(), clock.zone()));
         let table = title + &table::text(&names, &columns, screen);
         let [first, .., last] = &labels[..] else { return table };
         if !screen.has_charts {
@@ -81,7 +86,7 @@ impl View<'_> {
         let decimals = decimals(times.iter().flatten().copied());
         let values = |title, of| Column::right(title, NEEDED, figures.iter().map(|figure| figure.cell(of, decimals)));
         let range = Times { from: row.from.clone(), to: row.to.clone().unwrap_or_default() };
-        let mut title = screen.wrap(&format!("{app} {}, times in ms", clock.range(&range)));
+        let mut title = screen.wrap(&format!("{app}{} {}, times in ms", self.filter.label(), clock.range(&range)));
         let mut columns = vec![values("value", Some(row))];
         if let Some(compared) = &row.compared {
             let none = if before.is_none() { "no events " } else { "" };
@@ -98,12 +103,10 @@ impl View<'_> {
         if screen.has_charts {
             columns.push(Column::charts("", 2, chart::bars(&times, BAR_WIDTH)));
         }
-        title
-            + &table::text(
-                &Column::left("statistic", NEEDED, figures.iter().map(|figure| figure.title(row))),
-                &columns,
-                screen,
-            )
+        let names = Column::left("statistic", NEEDED, figures.iter().map(|figure| figure.title(row)));
+        let table = title + &table::text(&names, &columns, screen);
+        let statuses = row.status_counts();
+        if statuses.is_empty() { table } else { table + "\n" + &screen.wrap(&format!("statuses: {statuses}")) }
     }
 }
 

@@ -5,6 +5,7 @@ use super::show::View;
 use crate::output::Format;
 use crate::output::screen::Screen;
 use crate::output::times::{Clock, Step};
+use crate::queries::flags::Filter;
 use serde_json::value::RawValue;
 
 const HOURS: [&str; 2] =
@@ -23,7 +24,9 @@ fn render(heads: &[&str], step: Step, format: Format, has_charts: bool) -> Strin
     };
     let (clock, screen) = (&Clock::new("Europe/Paris".parse().ok()), Screen::plain(80, has_charts));
     let found = Found { rollups: heads.iter().map(rollup).collect(), ..Found::default() };
-    View { app: "checkout", step, has_quantiles: false, clock, screen }.render(&found, format).unwrap()
+    View { app: "checkout", filter: &Filter::default(), step, has_quantiles: false, clock, screen }
+        .render(&found, format)
+        .unwrap()
 }
 
 #[test]
@@ -52,8 +55,9 @@ fn a_total_has_a_line_for_each_figure_and_the_bounds_of_shares() {
 #[test]
 fn csv_has_every_digit_and_times_in_utc() {
     let (names, numbers) = (
-        "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q0.5,q0.99",
-        "1234,0,18.400000000000002,0.9,812.003,12.75,22705.600000000000001,12.75,700.0",
+        "count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q0.5,q0.99,\
+         error_count,error_rate,outcome_count,statuses,sample_count",
+        "1234,0,18.400000000000002,0.9,812.003,12.75,22705.600000000000001,12.75,700.0,,,,,",
     );
     assert_eq!(
         render(&HOURS[..1], Step::Hour, Format::Csv, true),
@@ -63,6 +67,20 @@ fn csv_has_every_digit_and_times_in_utc() {
         render(&[DAY], Step::Day, Format::Csv, true),
         format!("from,to,hours,{names}\n2026-11-22T00:00:00Z,2026-11-23T00:00:00Z,2,{numbers}\n")
     );
+}
+
+#[test]
+fn errors_are_shown_where_they_are_known() {
+    let unknown = r#""from": "2026-11-22T20:16:00Z", "error_count": null, "statuses": null"#;
+    let known = r#""from": "2026-11-22T20:17:00Z", "error_count": 3, "error_rate": 0.25, "outcome_count": 12,
+        "statuses": {"200": 9, "500": 3}"#;
+    let table = render(&[unknown, known], Step::Minute, Format::Table, false);
+    let cells = |line: usize| table.lines().nth(line).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(cells(1).starts_with("minute count errors error rate average "), "{table}");
+    assert!(cells(2).starts_with("2026-11-22 21:16 1234 18.4 "), "{table}");
+    assert!(cells(3).starts_with("2026-11-22 21:17 1234 3 25.00% 18.4 "), "{table}");
+    assert!(render(&[known], Step::Total, Format::Table, false).ends_with("\n\nstatuses: 200=9 500=3\n"));
+    assert!(render(&[known], Step::Minute, Format::Csv, false).ends_with(",700.0,3,0.25,12,200=9 500=3,\n"));
 }
 
 #[test]

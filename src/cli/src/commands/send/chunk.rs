@@ -67,18 +67,37 @@ pub struct Chunker<R> {
     /// Lines before which an earlier run has cut by time.
     planned: VecDeque<u64>,
     is_cut_by_time: bool,
+    /// See [`Chunker::not_counting`].
+    uncounted_columns: Vec<bool>,
 }
 
 impl<R: Read> Chunker<R> {
     /// Creates a chunker for bodies of up to `body_bytes` bytes. A single line may be longer.
     pub fn new(source: R, body_bytes: usize) -> Chunker<R> {
         let (body_bytes, rest, planned) = (body_bytes.max(1), Vec::new(), VecDeque::new());
-        Chunker { source, body_bytes, rest, is_at_end: false, next_line: 1, planned, is_cut_by_time: false }
+        Chunker {
+            source,
+            body_bytes,
+            rest,
+            is_at_end: false,
+            next_line: 1,
+            planned,
+            is_cut_by_time: false,
+            uncounted_columns: Vec::new(),
+        }
     }
 
     /// Also cuts before these lines, which are ascending.
     pub fn cutting_before(self, lines: &[u64]) -> Chunker<R> {
         Chunker { planned: lines.iter().copied().collect(), is_cut_by_time: !lines.is_empty(), ..self }
+    }
+
+    /// For the rows of a Parquet file: the cells of the marked columns do not count towards the size of a body.
+    ///
+    /// Earlier versions left these cells empty. If they counted, a file that such a version has sent would be cut into more bodies, and
+    /// the additional ones would count twice.
+    pub fn not_counting(self, columns: Vec<bool>) -> Chunker<R> {
+        Chunker { uncounted_columns: if columns.contains(&true) { columns } else { Vec::new() }, ..self }
     }
 
     /// The number of the line that the next piece begins with.
@@ -96,6 +115,10 @@ impl<R: Read> Chunker<R> {
         self.fill(self.body_bytes)?;
         if self.rest.is_empty() {
             return Ok(None);
+        }
+        if !self.uncounted_columns.is_empty() {
+            let cut = self.end_of_counted_rows()?;
+            return Ok(Some(Piece::Body(self.cut_off(cut))));
         }
         let window = self.body_bytes.min(self.rest.len());
         let is_last = self.is_at_end && window == self.rest.len();
@@ -132,6 +155,31 @@ impl<R: Read> Chunker<R> {
             }
         }
         Ok(())
+    }
+
+    /// The end of the rows whose counted bytes fit into a body, and at least of the first row. Rows of Parquet are never too long.
+    fn end_of_counted_rows(&mut self) -> io::Result<usize> {
+        let mut cut = 0;
+        let mut counted = 0;
+        let mut rows = 0;
+        while rows < LINES_MAX {
+            let Some(end) = memchr(b'\n', &self.rest[cut..]) else {
+                if self.is_at_end {
+                    return Ok(self.rest.len());
+                }
+                self.fill(self.rest.len() + self.body_bytes)?;
+                continue;
+            };
+            let row = &self.rest[cut..=cut + end];
+            let is_header = self.next_line == 1 && rows == 0;
+            counted += if is_header { row.len() } else { counted_bytes(row, &self.uncounted_columns) };
+            if counted > self.body_bytes && rows > 0 {
+                break;
+            }
+            cut += row.len();
+            rows += 1;
+        }
+        Ok(cut)
     }
 
     /// The end of the first line, which is longer than a body; `None` if it is longer than any event may be.
@@ -175,6 +223,20 @@ impl<R: Read> Chunker<R> {
         self.next_line += 1;
         Ok(Piece::TooLong(self.next_line - 1))
     }
+}
+
+/// The length that a row of CSV would have if the marked columns were empty.
+fn counted_bytes(row: &[u8], uncounted_columns: &[bool]) -> usize {
+    let mut column = 0;
+    let mut is_quoted = false;
+    let mut counted = 0;
+    for byte in row {
+        is_quoted ^= *byte == b'"';
+        let ends_cell = !is_quoted && matches!(byte, b',' | b'\n');
+        counted += usize::from(ends_cell || uncounted_columns.get(column) != Some(&true));
+        column += usize::from(ends_cell);
+    }
+    counted
 }
 
 /// Number of lines; the last one may lack its line feed.
@@ -256,6 +318,23 @@ mod tests {
             .collect();
         let max = LINES_MAX as u64;
         assert_eq!(lines, [(1, max), (max + 1, max), (2 * max + 1, 1)]);
+    }
+
+    #[test]
+    fn uncounted_cells_do_not_move_the_cuts() {
+        let starts = |cell: &str, uncounted: &[bool], body_bytes| -> Vec<u64> {
+            let rows: String = (0..40_u64).map(|row| format!("\"a,\",{cell},{}\n", row * row)).collect();
+            let table = format!("app,route,time\n{rows}");
+            let mut chunker = Chunker::new(table.as_bytes(), body_bytes).not_counting(uncounted.to_vec());
+            std::iter::from_fn(|| chunker.next_piece().unwrap()).map(|piece| piece.first_line()).collect()
+        };
+        for body_bytes in (1..60).chain([400, 1000]) {
+            assert_eq!(
+                starts("\"/x,\"\"y\"\"\"", &[false, true], body_bytes),
+                starts("", &[], body_bytes),
+                "{body_bytes}"
+            );
+        }
     }
 
     /// A live pipe that has these bytes, and no more for now.

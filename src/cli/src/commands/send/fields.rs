@@ -3,7 +3,7 @@
 use crate::process::quoted;
 use hourmark_model::domain::AppId;
 use hourmark_model::zone::Zone;
-use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Unit};
+use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Plan, Unit};
 
 /// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -21,6 +21,9 @@ pub struct Fields {
     /// Field with the response time
     #[arg(long, value_name = "FIELD")]
     value: Option<String>,
+    /// For sampled events, the field with the number of requests that each event stands for
+    #[arg(long, value_name = "FIELD")]
+    weight_field: Option<String>,
     /// Unit of the response time: s, ms, us or ns
     #[arg(long, value_name = "UNIT")]
     unit: Option<Unit>,
@@ -49,6 +52,12 @@ impl Fields {
         Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: OptionStyle::Flags }
     }
 
+    /// Makes a plan read the weights, if a field for them is given.
+    pub fn weighted(&self, mut plan: Plan) -> Plan {
+        plan.layout = plan.layout.with_weights(self.weight_field.as_deref());
+        plan
+    }
+
     /// These, and what the input has shown of its dates and numbers.
     pub fn with_learned(&self, layout: &Layout) -> Fields {
         let (date_order, decimal) = layout.spelling();
@@ -62,6 +71,7 @@ impl Fields {
             ("fixed-app", self.fixed_app.clone()),
             ("time", self.time.clone()),
             ("value", self.value.clone()),
+            ("weight-field", self.weight_field.clone()),
             ("unit", self.unit.map(|unit| unit.to_string())),
             ("timezone", self.timezone.as_ref().map(Zone::to_string)),
             ("date-order", self.date_order.map(|order| order.to_string())),

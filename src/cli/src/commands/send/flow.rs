@@ -14,6 +14,7 @@ use crate::signals::Signals;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
+use hourmark_model::format::WEIGHTED_BATCH_BYTES_MAX;
 use hourmark_readers::Layout;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -81,13 +82,14 @@ impl Flow<'_> {
         ledger: &mut Ledger,
         report: &mut Report,
     ) -> Result<(), Abort> {
-        let Input { lines, plan, position, .. } = input;
+        let Input { lines, plan, uncounted_columns, position, .. } = input;
         let mut failure: Option<Abort> = None;
         let mut in_flight = FuturesUnordered::new();
         // The first line of each request in flight.
         let mut pending = BTreeSet::new();
         let mut next_piece = 0;
-        let mut idle = Some(Chunker::new(lines, self.arguments.body_bytes).cutting_before(&self.arguments.cuts));
+        let chunker = Chunker::new(lines, self.body_bytes(&plan.layout)).not_counting(uncounted_columns);
+        let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);
         let mut grace = pin!(self.grace());
@@ -158,6 +160,12 @@ impl Flow<'_> {
             );
         }
         Ok(())
+    }
+
+    /// The size of the bodies. A batch with weights has a lower limit, and is smaller than its lines.
+    fn body_bytes(&self, layout: &Layout) -> usize {
+        let body_bytes = self.arguments.body_bytes;
+        if layout.has_weights() { body_bytes.min(WEIGHTED_BATCH_BYTES_MAX) } else { body_bytes }
     }
 
     /// Completes when an interrupted run should stop waiting for responses. The time starts when this is first polled.

@@ -25,6 +25,8 @@ pub struct Input {
     pub lines: Box<dyn Read + Send>,
     /// The detected format. Its layout parses `lines`.
     pub plan: Plan,
+    /// See [`Chunker::not_counting`](super::chunk::Chunker::not_counting).
+    pub uncounted_columns: Vec<bool>,
     /// See [`Source::position`].
     pub position: Arc<AtomicU64>,
     /// The length of a regular file.
@@ -94,12 +96,14 @@ impl Input {
             source.map_err(|error| Failure::new(Exit::Usage, format!("cannot open {name}: {error}")))?;
         let failed = |error: io::Error| Failure::io(format!("reading {name}"), &error);
         let (head, recognised) = read_head(&mut reader, &name, fields).map_err(failed)?;
+        let mut uncounted_columns = Vec::new();
         let (lines, plan) = if head.starts_with(PARQUET_MAGIC) {
             let rows = match path.filter(|_| length.is_some() && !is_compressed) {
                 Some(path) => File::open(path).and_then(Rows::new),
                 None => whole(head, reader).and_then(Rows::new),
             };
-            let (rows, recognised) = rows.and_then(|rows| rows.recognise(&fields.mapping())).map_err(failed)?;
+            let (rows, recognised) = rows.and_then(|rows| rows.recognise(fields)).map_err(failed)?;
+            uncounted_columns.clone_from(&rows.optional_columns);
             let lines: Box<dyn Read + Send> = Box::new(rows.showing(position.clone(), length.unwrap_or(0)));
             (lines, plan_or_failure(recognised, &name, fields, false)?)
         } else {
@@ -108,9 +112,17 @@ impl Input {
             let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
             (plan.lines(Cursor::new(head).chain(reader)), plan)
         };
+        let plan = fields.weighted(plan);
         plan.describe().into_iter().for_each(|what| tell(format_args!("reading {name} as {what}")));
         let change = Arc::<OnceLock<ColumnsChange>>::default();
-        Ok(Input { lines: Box::new(UntilChange(lines, change.clone())), plan, position, length, change })
+        Ok(Input {
+            lines: Box::new(UntilChange(lines, change.clone())),
+            plan,
+            uncounted_columns,
+            position,
+            length,
+            change,
+        })
     }
 }
 

@@ -70,6 +70,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[command(after_help = "\
 Event format:
   {\"app_id\":\"cart\",\"timestamp\":\"2026-11-22T20:15:03Z\",\"response_time_ms\":12.75}
+  Optional fields: route, method, status, error
 
 Examples:
   hourmark send events.ndjson
@@ -251,6 +252,7 @@ impl Arguments {
             compression,
             timeout,
             progressed_at: Cell::new(Instant::now()),
+            has_warned: Cell::new(false),
             tasks: tasks(),
         }
     }

@@ -1,8 +1,9 @@
 //! Reads a Parquet file as the rows of a CSV, so that its columns are chosen and read like those of any table.
 
+use super::fields::Fields;
 use super::parquet_depth;
 use hourmark_model::domain::EventTime;
-use hourmark_readers::{DetectError, HEAD_BYTES, Mapping, Plan, recognise_parquet_rows};
+use hourmark_readers::{DetectError, HEAD_BYTES, Plan, recognise_parquet_rows};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::DataType;
@@ -28,6 +29,8 @@ pub struct Rows {
     file: Arc<dyn FileReader>,
     /// The columns that are no lists, with their numbers in the file. Those that are not read are left empty.
     columns: Vec<(usize, ColumnDescPtr, bool)>,
+    /// For each column, whether it has an optional field, such as the route.
+    pub optional_columns: Vec<bool>,
     readers: Vec<Option<ColumnReader>>,
     next_group: usize,
     /// Rows of the current group that are not read yet.
@@ -69,15 +72,27 @@ impl Rows {
         let names: Vec<String> =
             columns.iter().map(|(_, column, _)| quoted(column.path().string().as_bytes())).collect();
         let text = Cursor::new(format!("{}\n", names.join(",")).into_bytes());
-        Rows { file, columns, readers: Vec::new(), next_group: 0, left: 0, text, progress: Default::default() }
+        Rows {
+            file,
+            columns,
+            optional_columns: Vec::new(),
+            readers: Vec::new(),
+            next_group: 0,
+            left: 0,
+            text,
+            progress: Default::default(),
+        }
     }
 
     /// Recognises the columns. Returns the rows from the start, of which only those columns are decoded that events are made of.
-    pub fn recognise(mut self, mapping: &Mapping) -> io::Result<(Rows, Result<Plan, DetectError>)> {
+    pub fn recognise(mut self, fields: &Fields) -> io::Result<(Rows, Result<Plan, DetectError>)> {
         let mut head = Vec::new();
         (&mut self).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-        let recognised = recognise_parquet_rows(&head, head.len() < HEAD_BYTES, mapping);
-        let rows = Rows::of(self.file, |column| recognised.as_ref().ok().is_none_or(|plan| plan.layout.uses(column)));
+        let recognised = recognise_parquet_rows(&head, head.len() < HEAD_BYTES, &fields.mapping());
+        let layout = recognised.as_ref().ok().map(|plan| fields.weighted(plan.clone()).layout);
+        let mut rows = Rows::of(self.file, |column| layout.as_ref().is_none_or(|layout| layout.uses(column)));
+        let is_optional = |column| layout.as_ref().is_some_and(|layout| layout.is_optional(column));
+        rows.optional_columns = (0..rows.columns.len()).map(is_optional).collect();
         Ok((rows, recognised))
     }
 
@@ -212,6 +227,7 @@ fn quoted(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use hourmark_readers::Mapping;
 
     /// A schema element for a required 32-bit column, in Thrift's compact protocol.
     const COLUMN: &[u8] = b"\x15\x02\x25\x00\x18\x01c\x00";

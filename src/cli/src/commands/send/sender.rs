@@ -3,10 +3,12 @@
 use super::chunk::LINES_MAX;
 use super::encode::{Encoded, encode};
 use crate::body_format::BodyFormat;
+use crate::process::tell;
 use bytes::Bytes;
 use cluster::environment::Tasks;
-use hourmark_client::{Client, Error, Events, Receipt, Rejection};
-use hourmark_readers::Layout;
+use hourmark_client::{Client, Error, Events, Receipt, Rejection, batch_media_type};
+use hourmark_model::format::Batch;
+use hourmark_readers::{Layout, without_details};
 use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -23,12 +25,14 @@ pub enum Compression {
 pub struct Sender<'a> {
     pub client: &'a Client,
     pub producer: String,
-    /// Of the usual lines. All others go as batches.
+    /// Of the native format without weights. All other lines go as batches.
     pub format: BodyFormat,
     pub compression: Compression,
     pub timeout: Duration,
     /// When a body was last answered, or when the first one was sent after a time without any. The timeout counts from here.
     pub progressed_at: Cell<Instant>,
+    /// Whether the user was told that a server is too old for the optional fields.
+    pub has_warned: Cell<bool>,
     pub tasks: Tasks,
 }
 
@@ -73,7 +77,7 @@ impl Sender<'_> {
     }
 
     pub async fn prepare(&self, lines: Bytes, layout: &Layout) -> Prepared {
-        if layout.is_usual() && self.format == BodyFormat::Ndjson {
+        if layout.is_usual() && !layout.has_weights() && self.format == BodyFormat::Ndjson {
             return Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None };
         }
         let layout = layout.clone();
@@ -81,25 +85,49 @@ impl Sender<'_> {
     }
 
     pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
-        let events = self.events(sequence, body, format).await;
-        self.client.send(&events, || self.progressed_at.get() + self.timeout).await
+        self.offer(sequence, body, format).await?.map_err(|rejection| Error::Refused(rejection.response))
     }
 
     /// Like [`Sender::request`], with [`Client::offer`].
+    ///
+    /// A server that is too old for a batch with details gets the batch without them. Nodes deduplicate both forms as the same request.
     pub async fn offer(
         &self,
         sequence: u64,
         body: Bytes,
         format: BodyFormat,
     ) -> Result<Result<Receipt, Rejection>, Error> {
-        let events = self.events(sequence, body, format).await;
-        self.client.offer(&events, || self.progressed_at.get() + self.timeout).await
+        let mut rejection = match self.offer_as_is(sequence, body.clone(), format).await? {
+            Err(rejection) if format == BodyFormat::Binary && rejection.response.code == "unsupported_media_type" => {
+                rejection
+            }
+            response => return Ok(response),
+        };
+        if Batch::has_weights(&body) {
+            "the cluster cannot store weights yet: upgrade all of its nodes, or remove --weight-field"
+                .clone_into(&mut rejection.response.detail);
+            return Ok(Err(rejection));
+        }
+        let Some(plain) = without_details(&body) else { return Ok(Err(rejection)) };
+        if !self.has_warned.replace(true) {
+            let server = &rejection.response.server;
+            tell(format_args!(
+                "warning: {server} is too old to store routes and errors, so events are sent without them"
+            ));
+        }
+        self.offer_as_is(sequence, plain, format).await
     }
 
-    async fn events(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Events<'_> {
+    async fn offer_as_is(
+        &self,
+        sequence: u64,
+        body: Bytes,
+        format: BodyFormat,
+    ) -> Result<Result<Receipt, Rejection>, Error> {
+        let media_type = if format == BodyFormat::Binary { batch_media_type(&body) } else { format.media_type() };
         let (body, encoding) = self.compress(body).await;
-        let media_type = format.media_type();
-        Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX }
+        let events = Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX };
+        self.client.offer(&events, || self.progressed_at.get() + self.timeout).await
     }
 
     async fn compress(&self, body: Bytes) -> (Bytes, Option<&'static str>) {

@@ -1,4 +1,4 @@
-//! `hourmark top`: ranks all apps by a figure, or by how it has changed.
+//! `hourmark top`: ranks apps, or the routes of an app, by a statistic or by how it has changed.
 
 mod show;
 
@@ -10,8 +10,8 @@ use crate::output::times::Times;
 use crate::output::{Format, Output, json};
 use crate::process::tell;
 use crate::queries::client::{QueryClient, QueryFlags, unreadable};
-use crate::queries::flags::{Compare, Measures, Parameters, Range, Selection, as_flags};
-use crate::queries::hints;
+use crate::queries::flags::{Compare, Filter, Measures, Parameters, Range, Selection, as_flags};
+use crate::queries::{hints, notes};
 use serde_json::value::RawValue;
 use show::{Top, View};
 use std::convert::Infallible;
@@ -19,7 +19,7 @@ use std::convert::Infallible;
 /// Nodes give no more apps a curve.
 const CURVES_MAX: u16 = 200;
 
-/// Rank apps: the slowest, the busiest, or those that got slower
+/// Rank apps or routes by response time, traffic or errors
 ///
 /// Lists the worst apps first, followed by the total of all selected apps. The default range is the last hour.
 #[derive(Debug, clap::Args)]
@@ -29,6 +29,8 @@ Examples:
   hourmark top
   # Apps that got slower this week
   hourmark top --compare week --by p95_change
+  # The routes of one app that failed most in the last 15 minutes
+  hourmark top --app checkout --group-by route --by error_rate --last 15m
   # Yesterday's busiest apps
   hourmark top --by count --from yesterday --to today --tz Europe/Paris
   # SLO report: 99.9% of requests should take less than 300 ms
@@ -41,20 +43,20 @@ events for a stable result. Tables round values and omit columns that do not fit
 
 The exit code is 3 if there are no events in the range.")]
 pub struct Arguments {
-    /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, below, apdex or name. With --compare, add
-    /// _change to rank by the change: p95_change
+    /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, error_rate, error_count, below, apdex or
+    /// name. With --compare, add _change to rank by the change: p95_change
     #[arg(long, value_name = "STATISTIC", default_value = "p99", value_parser = statistic)]
     by: String,
     /// Compare with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
     #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
-    /// Number of apps to show, up to 1000
+    /// Number of apps or routes to show, up to 1000
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 15, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
     /// Sort order [default: worst first]
     #[arg(long, value_parser = ["asc", "desc"])]
     order: Option<String>,
-    /// Hide apps with fewer events than this in the range
+    /// Hide apps or routes with fewer events than this in the range
     #[arg(long, value_name = "NUMBER")]
     count_min: Option<u64>,
     #[command(flatten)]
@@ -63,6 +65,14 @@ pub struct Arguments {
     range: Range,
     #[command(flatten)]
     selection: Selection,
+    /// Select only this app
+    #[arg(long, value_name = "APP", conflicts_with_all = ["prefix", "contains"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    app: Option<String>,
+    /// Rank the routes of --app instead of apps
+    #[arg(long, value_name = "FIELD", value_parser = ["route"], requires = "app", conflicts_with_all = ["route", "prefix", "contains"])]
+    group_by: Option<String>,
+    #[command(flatten)]
+    filter: Filter,
     #[command(flatten)]
     measures: Measures,
     #[command(flatten)]
@@ -85,14 +95,16 @@ impl Arguments {
             ("by", Some(self.by.clone()).filter(|by| by != "p99")),
             ("order", self.order.clone()),
             ("count_min", self.count_min.map(|count| count.to_string())),
+            ("app_id", self.app.clone()),
+            ("group_by", self.group_by.clone()),
         ];
-        [own, self.selection.parameters(), self.measures.parameters()].concat()
+        [own, self.selection.parameters(), self.filter.parameters(), self.measures.parameters()].concat()
     }
 }
 
 /// Asks and prints the answer.
 pub async fn run(arguments: &Arguments) -> Outcome {
-    let Arguments { by, compare, limit, range, selection, .. } = arguments;
+    let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
     let shown = by.strip_suffix("_change").unwrap_or(by);
@@ -108,20 +120,35 @@ pub async fn run(arguments: &Arguments) -> Outcome {
         }
         let kept = vec![("compare", compare.map(|compare| compare.name().to_owned())), ("tz", range.zone())];
         let again = format!("top{}{}", as_flags(&kept), as_flags(&arguments.ranking()));
-        let hint = hints::for_range(&asker, selection, &clock, *compare, &again).await;
+        let answered = vec![("from", Some(top.from.clone())), ("to", Some(top.to.clone()))];
+        let hint = match app {
+            Some(app) => hints::for_events(&asker, app, filter, answered, &clock).await,
+            None if filter.is_empty() => hints::for_range(&asker, selection, &clock, *compare, &again).await,
+            None => String::new(),
+        };
         let range = clock.range(&Times { from: top.from, to: top.to });
-        let whose = as_flags(&selection.parameters());
-        let whose = if whose.is_empty() { whose } else { format!(" for apps matching{whose}") };
-        return Err(Failure::new(Exit::NotFound, format!("no events{whose} {range}{hint}")));
+        let whose = match (app, as_flags(&selection.parameters())) {
+            (Some(app), _) => format!(" for app {app:?}"),
+            (None, flags) if flags.is_empty() => flags,
+            (None, flags) => format!(" for apps matching{flags}"),
+        };
+        return Err(Failure::new(Exit::NotFound, format!("no events{whose}{} {range}{hint}", filter.label())));
     }
-    let cut = top.cut.clone();
+    let remarks = [
+        top.cut.as_ref().map(|cut| clock.cut(cut)),
+        top.count_without_route
+            .filter(|count| *count > 0)
+            .map(|count| format!("note: events without a route, included in the total only: {count}")),
+        notes::estimates(top.total.as_slice()),
+        notes::overflow(top.overflowed),
+    ];
     let has_quantiles = arguments.measures.quantiles.is_some();
     output::print(&match format {
         Format::Json => json(&answer),
         Format::Csv => show::csv(&top),
-        Format::Table => View { by, has_quantiles, clock: &clock, screen }.table(top),
+        Format::Table => View { by, filter, has_quantiles, clock: &clock, screen }.table(top),
     })?;
-    cut.iter().for_each(|cut| tell(clock.cut(cut)));
+    remarks.into_iter().flatten().for_each(tell);
     // Who has not chosen a question yet may not know what can be asked.
     if screen.is_seen && format == Format::Table && compare.is_none() && as_flags(&arguments.ranking()).is_empty() {
         tell(format_args!("To find apps that got slower:\n  {}", asker.command("top --compare week --by p95_change")));

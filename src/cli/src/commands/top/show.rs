@@ -1,10 +1,11 @@
 //! A ranking as CSV, or as a table with bars and curves. Pure.
 
 use crate::output::screen::Screen;
-use crate::output::statistics::{Statistic, decimals};
+use crate::output::statistics::{Statistic, decimals, status_column};
 use crate::output::table::{Column, NEEDED};
 use crate::output::times::{Clock, Cut, Times};
 use crate::output::{Table, chart, table};
+use crate::queries::flags::Filter;
 use crate::queries::row::{Comparison, Row};
 use hourmark_api::csv::escape_formula;
 use serde::Deserialize;
@@ -18,6 +19,12 @@ pub struct Top {
     pub to: String,
     app_count: u64,
     apps: Vec<Row>,
+    /// This field and the next three are present in a ranking of routes.
+    app_id: Option<String>,
+    route_count: Option<u64>,
+    routes: Option<Vec<Row>>,
+    pub count_without_route: Option<u64>,
+    pub overflowed: Option<bool>,
     pub total: Option<Row>,
     change: Option<Box<Comparison>>,
     compared: Option<Times>,
@@ -28,42 +35,56 @@ pub struct Top {
 pub struct View<'a> {
     /// What it is ordered by.
     pub by: &'a str,
+    pub filter: &'a Filter,
     /// Whether quantiles were named.
     pub has_quantiles: bool,
     pub clock: &'a Clock,
     pub screen: Screen,
 }
 
-/// A line for each app. The total has none: it would be counted with them.
+/// A line for each app or route. The total has none: it would be counted with them.
 pub fn csv(top: &Top) -> String {
+    let named = |name: &str, text: Option<&str>| (name.to_owned(), escape_formula(text.unwrap_or_default()));
     let columns = |row: &Row| {
-        [vec![("app_id".to_owned(), escape_formula(&row.app_id))], row.columns(top.compared.is_some())].concat()
+        let names = match top.routes {
+            Some(_) => vec![named("app_id", top.app_id.as_deref()), named("route", row.route.as_deref())],
+            None => vec![named("app_id", Some(row.app_id.as_str()))],
+        };
+        [names, row.columns(top.compared.is_some())].concat()
     };
-    // The total gives the header if no app has enough events.
-    let mut table = Table::of(top.apps.iter().chain(&top.total).map(columns));
-    table.rows.truncate(top.apps.len());
+    let ranked = top.routes.as_ref().unwrap_or(&top.apps);
+    // The total gives the header if nothing has enough events.
+    let mut table = Table::of(ranked.iter().chain(&top.total).map(columns));
+    table.rows.truncate(ranked.len());
     table.to_csv()
 }
 
 impl View<'_> {
-    /// A line for each app, and one for all.
+    /// A line for each app or route, and one for all.
     pub fn table(&self, top: Top) -> String {
-        let View { by, clock, screen, .. } = self;
-        let Top { from, to, app_count, apps, total, change, compared, .. } = top;
-        let which = match apps.len() as u64 {
-            1 if app_count == 1 => "1 app".to_owned(),
-            shown if shown == app_count => format!("{shown} apps"),
-            shown => format!("{shown} of {app_count} apps"),
+        let View { by, filter, clock, screen, .. } = self;
+        let Top { from, to, app_count, apps, app_id, route_count, routes, total, change, compared, .. } = top;
+        let (noun, whole, owner) = match routes {
+            Some(_) => ("route", "(whole app)", format!(" of {}", app_id.unwrap_or_default())),
+            None => ("app", "(all apps)", String::new()),
         };
-        let mut title = screen.wrap(&format!("{which} by {by} {}, times in ms", clock.range(&Times { from, to })));
+        let (ranked, count) = (routes.unwrap_or(apps), route_count.unwrap_or(app_count));
+        let which = match ranked.len() as u64 {
+            1 if count == 1 => format!("1 {noun}"),
+            shown if shown == count => format!("{shown} {noun}s"),
+            shown => format!("{shown} of {count} {noun}s"),
+        };
+        let range = clock.range(&Times { from, to });
+        let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.label()));
         if let Some(compared) = &compared {
             let none = if change.is_none() { "no events " } else { "" };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
-        let total = total.map(|total| Row { app_id: "(all apps)".to_owned(), change, ..total });
-        let rows: Vec<&Row> = apps.iter().chain(&total).collect();
-        let names = Column::left("app", NEEDED, rows.iter().map(|row| row.app_id.clone()));
-        title + &table::text(&names, &self.columns(&rows, apps.len(), compared.is_some()), screen)
+        let total = total.map(|total| Row { app_id: whole.to_owned(), route: None, change, ..total });
+        let rows: Vec<&Row> = ranked.iter().chain(&total).collect();
+        let name = |row: &&Row| row.route.as_ref().filter(|_| route_count.is_some()).unwrap_or(&row.app_id).clone();
+        let names = Column::left(noun, NEEDED, rows.iter().map(name));
+        title + &table::text(&names, &self.columns(&rows, ranked.len(), compared.is_some()), screen)
     }
 
     /// The statistics always have the same order. The comparison and the charts of the ranked statistic follow them. The first `apps`
@@ -108,6 +129,7 @@ impl View<'_> {
             let curves = rows.iter().map(|row| chart::small_curve(row.curve.as_deref().unwrap_or_default()));
             columns.push(Column::charts(format!("{title} over 24 hours"), 1, curves));
         }
+        columns.extend(status_column(rows));
         columns
     }
 }
@@ -142,8 +164,14 @@ mod tests {
 
     #[test]
     fn a_change_within_the_bounds_is_none_and_all_apps_come_last() {
-        let view =
-            View { by: "p95_change", has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(64, true) };
+        let filter = &Filter::default();
+        let view = View {
+            by: "p95_change",
+            filter,
+            has_quantiles: false,
+            clock: &Clock::new(None),
+            screen: Screen::plain(64, true),
+        };
         let table = view.table(top());
         assert_eq!(
             table.lines().skip(2).collect::<Vec<_>>(),
@@ -161,7 +189,9 @@ mod tests {
     #[test]
     fn the_order_of_the_columns_does_not_depend_on_the_ranking() {
         for by in ["count", "sum", "average", "min", "median", "p95", "p95_change", "max", "name"] {
-            let view = View { by, has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(200, false) };
+            let filter = &Filter::default();
+            let view =
+                View { by, filter, has_quantiles: false, clock: &Clock::new(None), screen: Screen::plain(200, false) };
             let table = view.table(top());
             let titles: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
             let expected = ["app", "count", "sum", "average", "min", "median", "p95", "max"];
@@ -174,7 +204,26 @@ mod tests {
     fn csv_has_the_earlier_numbers_and_no_total() {
         let csv = csv(&top());
         let lines: Vec<_> = csv.lines().collect();
-        assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(",before_sum_ms,before_q0.95"), "{csv}");
-        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0,,,,,,,,"]);
+        let last = ",before_sum_ms,before_q0.95,error_count,error_rate,outcome_count,statuses,sample_count,\
+                    before_error_count,before_error_rate,before_outcome_count,before_statuses,before_sample_count";
+        assert!(lines[0].starts_with("app_id,count,") && lines[0].ends_with(last), "{csv}");
+        assert_eq!(lines[3..], ["'=search,10,0,400.0,400.0,400.0,400.0,400.0,400.0,,,,,,,,,,,,,,,,,,"]);
+    }
+
+    #[test]
+    fn routes_take_the_place_of_apps_and_their_names_are_escaped() {
+        let mut route = numbers(5.0);
+        route["route"] = "=a\u{202e}b".into();
+        let top = json!({"from": "2026-11-22T20:00:00Z", "to": "2026-11-22T20:15:00Z", "app_count": 0, "apps": [],
+            "app_id": "shop", "route_count": 2, "routes": [route], "total": numbers(5.0)});
+        let top: Top = serde_json::from_str(&top.to_string()).unwrap();
+        let csv = csv(&top);
+        assert!(csv.starts_with("app_id,route,count,") && csv.contains("\nshop,'=a\u{202e}b,10,"), "{csv}");
+        let (filter, clock) = (&Filter::default(), &Clock::new(None));
+        let table =
+            View { by: "p95", filter, has_quantiles: false, clock, screen: Screen::plain(100, false) }.table(top);
+        let names: Vec<_> = table.lines().skip(1).filter_map(|line| line.split("  ").next()).collect();
+        assert!(table.starts_with("1 of 2 routes of shop by p95 "), "{table}");
+        assert_eq!(names, ["route", r"=a\u{202e}b", "(whole app)"]);
     }
 }

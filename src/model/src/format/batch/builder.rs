@@ -1,8 +1,10 @@
 //! Builds batches: numbers the apps, groups the events by these numbers with a counting sort, and writes them column by column.
 
+use super::details::{self, Detail};
 use super::names::Names;
-use super::{SCALES, VERSION};
-use crate::domain::{EventTime, ResponseTime};
+use super::routes::Routes;
+use super::{Batch, SCALES, VERSION, VERSION_WITH_DETAILS};
+use crate::domain::{self, Details, EventTime, ResponseTime};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, write_varint, zigzag};
 use bytes::Bytes;
 
@@ -14,8 +16,13 @@ pub struct BatchBuilder {
     counts: Vec<u32>,
     /// In the order in which they were added.
     events: Vec<Event>,
-    /// Scratch memory: the events, grouped by app. Like the next two it is kept only to save allocations.
+    /// The details of the events, up to the last one that has any.
+    details: Vec<Detail>,
+    routes: Routes,
+    /// Scratch memory: the events, grouped by app. Like the following fields it is kept only to save allocations.
     grouped: Vec<Grouped>,
+    /// Scratch memory: their details, if any event has some.
+    grouped_details: Vec<Detail>,
     /// Scratch memory: share and number of each app, in the order in which apps are written.
     order: Vec<(u16, u32)>,
     /// Scratch memory: where the next event of each app goes.
@@ -52,6 +59,29 @@ impl BatchBuilder {
         found.is_some()
     }
 
+    /// Adds an event with its optional fields.
+    #[inline]
+    pub fn add_event(&mut self, event: &domain::Event<'_>) {
+        self.add(event.app_id, event.time, event.response_time);
+        self.describe_last(&event.details);
+    }
+
+    /// Sets the optional fields of the event that was added last. There must be one (asserted).
+    pub fn describe_last(&mut self, details: &Details<'_>) {
+        let route = self.routes.number(details.method, details.route);
+        let detail = Detail { route, outcome: details.outcome, weight: details.weight };
+        if detail != Detail::default() {
+            self.details.resize(self.events.len(), Detail::default());
+            *self.details.last_mut().expect("an event was added") = detail;
+        }
+    }
+
+    /// Forgets the routes, outcomes and weights of the events so far, for a cluster that cannot store them yet.
+    pub fn drop_details(&mut self) {
+        self.details.clear();
+        self.routes.clear();
+    }
+
     /// How many events it holds.
     pub fn len(&self) -> usize {
         self.events.len()
@@ -67,6 +97,8 @@ impl BatchBuilder {
         self.names.memory_bytes()
             + self.counts.capacity() * size_of::<u32>()
             + self.events.capacity() * size_of::<Event>()
+            + self.routes.memory_bytes()
+            + (self.details.capacity() + self.grouped_details.capacity()) * size_of::<Detail>()
             + self.grouped.capacity() * size_of::<Grouped>()
             + self.order.capacity() * size_of::<(u16, u32)>()
             + self.places.capacity() * size_of::<u32>()
@@ -75,7 +107,7 @@ impl BatchBuilder {
     /// Encodes all events and leaves the builder empty.
     pub fn finish(&mut self) -> Bytes {
         let mut batches = self.finish_by(|_| 0);
-        batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0), |(_, _, batch)| batch)
+        batches.pop().map_or_else(|| encode(std::iter::empty(), &[], 0, &[], &[]), |(_, _, batch)| batch)
     }
 
     /// Encodes a batch for each share that has events, and leaves the builder empty. `share_of` tells the share of an app.
@@ -87,14 +119,16 @@ impl BatchBuilder {
         self.order.extend(apps.map(|app| (share(app), app)));
         self.order.sort_unstable();
         self.group();
-        let mut rest = &self.grouped[..self.events.len()];
-        let mut batches = Vec::new();
+        let routes = self.routes.names();
+        let (mut batches, mut start) = (Vec::new(), 0);
         for apps in self.order.chunk_by(|one, other| one.0 == other.0) {
             let directory = apps.iter().map(|(_, app)| (self.names.name(*app), self.counts[*app as usize]));
             let count: u32 = directory.clone().map(|(_, count)| count).sum();
-            let (events, others) = rest.split_at(count as usize);
-            rest = others;
-            batches.push((apps[0].0, count, encode(directory, events, self.names.total_bytes())));
+            let places = start..start + count as usize;
+            start = places.end;
+            let details = self.grouped_details.get(places.clone()).unwrap_or_default();
+            let batch = encode(directory, &self.grouped[places], self.names.total_bytes(), details, &routes);
+            batches.push((apps[0].0, count, batch));
         }
         self.clear();
         batches
@@ -105,6 +139,7 @@ impl BatchBuilder {
         self.names.clear();
         self.counts.clear();
         self.events.clear();
+        self.drop_details();
     }
 
     #[inline]
@@ -127,8 +162,15 @@ impl BatchBuilder {
         if self.grouped.len() < self.events.len() {
             self.grouped.resize(self.events.len(), (EventTime(0), ResponseTime(0)));
         }
-        for Event { app, time, value } in &self.events {
+        self.grouped_details.clear();
+        if !self.details.is_empty() {
+            self.grouped_details.resize(self.events.len(), Detail::default());
+        }
+        for (index, Event { app, time, value }) in self.events.iter().enumerate() {
             let place = &mut self.places[*app as usize];
+            if let Some(detail) = self.details.get(index) {
+                self.grouped_details[*place as usize] = *detail;
+            }
             self.grouped[*place as usize] = (*time, *value);
             *place += 1;
         }
@@ -136,17 +178,22 @@ impl BatchBuilder {
 }
 
 /// Encodes a batch. `directory`: apps with the number of their events; `events`: all events, app by app; `names_bytes`: at least
-/// the bytes of all names.
+/// the bytes of all names; `details`: one for each event, or none; `routes`: the names that they refer to.
 pub(super) fn encode<'a>(
     directory: impl ExactSizeIterator<Item = (&'a [u8], u32)>,
     events: &[Grouped],
     names_bytes: usize,
+    details: &[Detail],
+    routes: &[&[u8]],
 ) -> Bytes {
     /// Scale, number of apps, and the first time, which is longer than the others because it is no difference.
     const HEAD_BYTES: usize = 2 * VARINT_BYTES_MAX;
     let scale = scale_of(events);
-    let mut out = codec::begin_for(VERSION, names_bytes + directory.len() * 4 + events.len() * 6 + HEAD_BYTES);
-    out.push(u8::try_from(scale).expect("a scale index"));
+    let columns = details::columns(details);
+    let version = if columns == 0 { VERSION } else { VERSION_WITH_DETAILS };
+    let bytes = names_bytes + directory.len() * 4 + events.len() * 6 + details.len() * 3 + HEAD_BYTES;
+    let mut out = codec::begin_for(version, bytes);
+    out.push(u8::try_from(scale).expect("a scale index") | columns << 4);
     put_varint(&mut out, directory.len() as u128);
     for (name, count) in directory {
         put_bytes(&mut out, name);
@@ -160,6 +207,8 @@ pub(super) fn encode<'a>(
         delta
     });
     put_values(&mut out, events, scale);
+    let bytes_max = Batch::bytes_max(&out);
+    details::put(&mut out, details, columns, routes, bytes_max);
     codec::seal(out)
 }
 

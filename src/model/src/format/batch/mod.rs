@@ -2,32 +2,43 @@
 //!
 //! | field | size | meaning |
 //! |---|---|---|
-//! | version | 1 | 1 |
+//! | version | 1 | 1, or 2 if it has optional columns (from feature level 5 on) |
 //! | checksum | 4 | CRC32C of the version and of all that follows, little endian |
-//! | scale | 1 | 0..=6: values are in units of 10^scale ns |
+//! | scale | 1 | 0..=6: values are in units of 10^scale ns; in version 2, plus 16 times the bits of the optional columns |
 //! | apps | varint | how many groups follow in the directory |
 //! | directory | per app | length (varint) and bytes of the app id, number of its events (varint, at least 1) |
 //! | times | per event | ms since the epoch, difference to the one before (first: to 0), zigzag varint; app by app |
 //! | values | per event | response time in units of the scale, varint; app by app |
+//! | optional columns | | [outcomes, weights and routes](details) |
 //!
 //! The events of an app are in the order in which they were added. The builder lists each app once, but readers do not rely on
 //! it.
 
 mod builder;
+mod details;
 mod names;
+mod routes;
 mod split;
 
 pub use builder::BatchBuilder;
+pub use details::Detail;
 
 use super::codec::{self, Error, Reader, unzigzag};
 use crate::domain::{AppId, EventTime, ResponseTime};
 
 const LAYOUT: &str = "batch";
 const VERSION: u8 = 1;
+const VERSION_WITH_DETAILS: u8 = 2;
+
+/// The position of the scale, after the version and the checksum.
+const SCALE_AT: usize = 5;
 
 /// Largest batch in bytes. A typical body of 16 MiB takes less than 3 MiB, for all partitions together. Only a body with very
 /// many long app ids of one partition takes more, and is refused as too large.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// The largest batch that has weights: about 100,000 events. A weighted event takes more space in a checkpoint than any other.
+pub const WEIGHTED_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Units that values may be stored in: 1 ns to 1 ms.
 const SCALES: [u64; 7] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
@@ -37,16 +48,22 @@ pub struct Batch<'a> {
     apps: usize,
     directory: Reader<'a>,
     events: Vec<(EventTime, ResponseTime)>,
+    /// One for each event, or none at all.
+    details: Vec<Detail>,
+    routes: Vec<&'a str>,
 }
 
 impl<'a> Batch<'a> {
     /// Reads and checks the whole batch, so that folding it cannot fail.
     pub fn decode(bytes: &'a [u8]) -> Result<Batch<'a>, Error> {
-        if bytes.len() > BATCH_BYTES_MAX {
-            return Err(Error::TooLarge(LAYOUT, BATCH_BYTES_MAX));
+        if bytes.len() > Batch::bytes_max(bytes) {
+            return Err(Error::TooLarge(LAYOUT, Batch::bytes_max(bytes)));
         }
-        let mut reader = codec::open(LAYOUT, VERSION, bytes)?;
-        let scale = *SCALES.get(usize::from(reader.byte()?)).ok_or(reader.invalid("scale"))?;
+        let has_details = Batch::has_details(bytes);
+        let mut reader = codec::open(LAYOUT, if has_details { VERSION_WITH_DETAILS } else { VERSION }, bytes)?;
+        let byte = reader.byte()?;
+        let (scale, columns) = if has_details { (byte & 15, byte >> 4) } else { (byte, 0) };
+        let scale = *SCALES.get(usize::from(scale)).ok_or(reader.invalid("scale"))?;
         let apps = reader.length()?;
         let directory = reader.clone();
         let mut count = 0u64;
@@ -60,16 +77,40 @@ impl<'a> Batch<'a> {
         }
         let mut events = take_times(&mut reader, count)?;
         take_values(&mut reader, &mut events, scale)?;
+        let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
         reader.end()?;
-        Ok(Batch { apps, directory, events })
+        Ok(Batch { apps, directory, events, details, routes })
+    }
+
+    /// Returns whether an encoded batch has the version with optional columns.
+    pub fn has_details(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&VERSION_WITH_DETAILS)
+    }
+
+    /// Returns whether an encoded batch has the column of weights.
+    pub fn has_weights(bytes: &[u8]) -> bool {
+        Batch::has_details(bytes) && bytes.get(SCALE_AT).is_some_and(|byte| byte >> 4 & details::WEIGHTS != 0)
+    }
+
+    /// Returns the size limit of an encoded batch that begins with these bytes.
+    pub fn bytes_max(bytes: &[u8]) -> usize {
+        if Batch::has_weights(bytes) { WEIGHTED_BATCH_BYTES_MAX } else { BATCH_BYTES_MAX }
+    }
+
+    /// Forgets the routes, outcomes and weights, for a cluster that cannot store them yet.
+    pub fn drop_details(&mut self) {
+        self.details.clear();
+    }
+
+    /// Returns the names of the routes that [`Detail::route`] refers to. They are valid, but may repeat.
+    pub fn routes(&self) -> &[&'a str] {
+        &self.routes
     }
 
     /// The apps of a batch that this process has just made, without checking or decoding the rest. No bytes have no apps.
     pub fn apps_of_own(bytes: &'a [u8]) -> impl Iterator<Item = &'a str> {
-        /// Version, checksum and scale.
-        const HEAD_BYTES: usize = 6;
         const OWN: &str = "this process has made the batch";
-        let mut directory = Reader::new(LAYOUT, bytes.get(HEAD_BYTES..).unwrap_or(&[0]));
+        let mut directory = Reader::new(LAYOUT, bytes.get(SCALE_AT + 1..).unwrap_or(&[0]));
         (0..directory.length().expect(OWN)).map(move |_| {
             let app_id = directory.text().expect(OWN);
             directory.varint().expect(OWN);
@@ -89,11 +130,16 @@ impl<'a> Batch<'a> {
 
     /// Calls `fold` with each app and its events.
     pub fn for_each_app(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)])) {
-        let mut rest = &self.events[..];
+        self.for_each_app_with_details(|app_id, events, _| fold(app_id, events));
+    }
+
+    /// Calls `fold` with each app, its events, and their details: one for each event, or none if the batch has no optional columns.
+    pub fn for_each_app_with_details(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)], &[Detail])) {
+        let mut start = 0;
         self.for_each_group(|app_id, count| {
-            let (events, others) = rest.split_at(count);
-            rest = others;
-            fold(app_id, events);
+            let places = start..start + count;
+            start = places.end;
+            fold(app_id, &self.events[places.clone()], self.details.get(places).unwrap_or_default());
         });
     }
 
@@ -142,6 +188,7 @@ fn take_values(reader: &mut Reader<'_>, events: &mut [(EventTime, ResponseTime)]
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::domain::{Details, Event, Outcome, Route, Weight};
     use crate::format::golden;
     use bytes::Bytes;
     use proptest::prelude::*;
@@ -181,7 +228,81 @@ mod tests {
         assert_eq!(decode(&golden::read("batch-v1")).unwrap()[2], events[1]);
     }
 
+    fn event<'a>(app_id: &'a str, route: &'a str, status: Option<u64>, weight: u16) -> Event<'a> {
+        let weight = Weight(weight.try_into().unwrap());
+        let details = Details { method: "GET", route, outcome: Outcome::new(status, None), weight };
+        Event { app_id, time: EventTime(1_795_464_903_123), response_time: ResponseTime(12_750_000), details }
+    }
+
+    /// The app, route, status and weight of each event.
+    fn details(bytes: &[u8]) -> Vec<(String, String, Option<u16>, u16)> {
+        let (batch, mut all) = (Batch::decode(bytes).unwrap(), Vec::new());
+        batch.for_each_app_with_details(|app, _, details| {
+            all.extend(details.iter().map(|detail| {
+                let route = (detail.route as usize).checked_sub(1).map_or("", |place| batch.routes()[place]);
+                (app.to_owned(), route.to_owned(), detail.outcome.status(), detail.weight.get())
+            }));
+        });
+        all
+    }
+
+    #[test]
+    fn the_layout_with_details_never_changes() {
+        let mut builder = BatchBuilder::default();
+        builder.add("search", EventTime(1_795_464_903_125), ResponseTime(900_000));
+        builder.add_event(&event("checkout", "/cart/7", Some(200), 1));
+        builder.add_event(&event("search", "", Some(503), 10));
+        builder.add("checkout", EventTime(1_795_464_903_001), ResponseTime(0));
+        golden::check("batch-v2", &builder.finish());
+        let expected = [
+            ("search", "", None, 1),
+            ("search", "", Some(503), 10),
+            ("checkout", "GET /cart/{id}", Some(200), 1),
+            ("checkout", "", None, 1),
+        ];
+        let expected = expected.map(|(app, route, status, weight)| (app.to_owned(), route.to_owned(), status, weight));
+        assert_eq!(details(&golden::read("batch-v2")), expected);
+    }
+
+    #[test]
+    fn events_without_details_keep_the_released_version() {
+        let mut builder = BatchBuilder::default();
+        builder.add_event(&event("a", "", None, 1));
+        assert!(!Batch::has_details(&builder.finish()));
+        builder.add_event(&event("a", "/cart", Some(200), 1));
+        builder.drop_details();
+        assert!(!Batch::has_details(&builder.finish()));
+    }
+
+    #[test]
+    fn too_many_names_cost_the_rarest_routes_their_names_but_no_event() {
+        let mut builder = BatchBuilder::default();
+        for url in 0..30_000 {
+            builder.add_event(&event("a", &format!("/{}/x{url}", "y".repeat(200)), Some(404), 1));
+        }
+        (0..2).for_each(|_| builder.add_event(&event("a", "/cart", Some(200), 1)));
+        let details = details(&builder.finish());
+        let count = |route: &str| details.iter().filter(|detail| detail.1 == route).count();
+        assert_eq!((details.len(), count("GET /cart")), (30_002, 2));
+        assert!((1..15_000).contains(&count(Route::OTHER)));
+    }
+
     proptest! {
+        #[test]
+        fn details_stay_with_their_events_when_a_batch_is_split(
+            events in prop::collection::vec(("[a-f]", "(/[a-c7]){0,2}", prop::option::of(0u64..999), 1u16..3), 0..60),
+        ) {
+            let share = |app: &str| u16::from(app.as_bytes()[0]) % 3;
+            let (mut whole, mut parts) = (BatchBuilder::default(), BatchBuilder::default());
+            for (app, route, status, weight) in &events {
+                whole.add_event(&event(app, route, *status, *weight));
+                parts.add_event(&event(app, route, *status, *weight));
+            }
+            let read = |batches: Vec<(u16, u32, Bytes)>| -> Vec<_> { batches.iter().map(|batch| details(&batch.2)).collect() };
+            let split = Batch::decode(&whole.finish()).unwrap().split_by(share, |_, _| true);
+            prop_assert_eq!(read(split), read(parts.finish_by(share)));
+        }
+
         #[test]
         fn events_come_back_grouped_by_app(events in events()) {
             let bytes = encode(&events);
@@ -205,8 +326,8 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>) {
-            let mut sealed = codec::begin(VERSION);
+        fn any_bytes_behind_a_good_checksum_are_read_without_panic(bytes: Vec<u8>, version in 1u8..=2) {
+            let mut sealed = codec::begin(version);
             sealed.extend_from_slice(&bytes);
             let _ = decode(&codec::seal(sealed));
         }

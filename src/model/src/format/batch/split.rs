@@ -2,12 +2,12 @@
 
 use super::Batch;
 use super::builder::{Grouped, encode};
-use crate::domain::EventTime;
+use crate::domain::{EventTime, Route};
 use bytes::Bytes;
 
 impl Batch<'_> {
     /// Encodes a batch for each share that has events whose app and time `is_taken`. `share_of` tells the share of an app. Returns
-    /// (share, number of events, batch), ascending by share.
+    /// (share, number of events, batch), ascending by share. IDs in the names of routes are replaced, as in any other format.
     pub fn split_by(
         self,
         share_of: impl Fn(&str) -> u16,
@@ -22,13 +22,19 @@ impl Batch<'_> {
         // A stable sort: the apps of a share stay in their order.
         groups.sort_by_key(|(share, _, _)| *share);
         let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
-        let mut batches = Vec::new();
+        let (mut batches, mut details) = (Vec::new(), Vec::with_capacity(self.details.len()));
+        let routes: Vec<String> = self.routes.iter().map(|route| templated(route)).collect();
+        let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
         for groups in groups.chunk_by(|one, other| one.0 == other.0) {
             let mut directory: Vec<(&[u8], u32)> = Vec::with_capacity(groups.len());
             events.clear();
+            details.clear();
             for (_, app_id, places) in groups {
                 let before = events.len();
                 events.extend(self.events[places.clone()].iter().filter(|(time, _)| is_taken(app_id, *time)));
+                let described = self.details.get(places.clone()).unwrap_or_default().iter();
+                let described = described.zip(&self.events[places.clone()]);
+                details.extend(described.filter(|(_, (time, _))| is_taken(app_id, *time)).map(|(detail, _)| *detail));
                 let count = u32::try_from(events.len() - before).expect("fewer events than a batch has bytes");
                 if count > 0 {
                     directory.push((app_id.as_bytes(), count));
@@ -37,11 +43,22 @@ impl Batch<'_> {
             if !directory.is_empty() {
                 let names_bytes = directory.iter().map(|(name, _)| name.len()).sum();
                 let count = directory.iter().map(|(_, count)| count).sum();
-                batches.push((groups[0].0, count, encode(directory.iter().copied(), &events, names_bytes)));
+                batches.push((
+                    groups[0].0,
+                    count,
+                    encode(directory.iter().copied(), &events, names_bytes, &details, &routes),
+                ));
             }
         }
         batches
     }
+}
+
+/// A blank name stays as it is, because a name must not be empty.
+fn templated(route: &str) -> String {
+    let mut name = String::new();
+    Route::write_name("", route, &mut name);
+    if name.is_empty() { route.to_owned() } else { name }
 }
 
 #[cfg(test)]

@@ -1,19 +1,21 @@
 //! The functions of PromQL that are supported.
 
+use super::requests::RequestRange;
 use super::{Lowering, NO_SUBQUERIES, absent_labels, bare, grouping, ms};
 use crate::promql::aggregation::{Order, Reduce};
 use crate::promql::catalog::{DISTRIBUTION, Kind, ns};
 use crate::promql::limits::{PromqlError, bad};
 use crate::promql::plan::{Function, Node};
+use crate::promql::requests::{DURATION, REQUESTS};
 use crate::promql::selector::Selector;
-use crate::promql::series::{APP, Labels};
+use crate::promql::series::Labels;
 use hourmark_model::domain::{Quantile, Statistic};
 use promql_parser::parser::{Call, Expr};
 
-const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, ln, log2, \
-                         log10, minute, round, scalar, sort, sort_desc, sqrt, time, vector; histogram_* for avg, \
-                         count, fraction, quantile, sum; *_over_time for absent, avg, count, last, max, min, present, \
-                         quantile, stddev, stdvar, sum";
+const SUPPORTED: &str = "abs, absent, ceil, clamp, clamp_max, clamp_min, day_of_week, exp, floor, hour, increase, \
+                         ln, log2, log10, minute, rate, round, scalar, sort, sort_desc, sqrt, time, vector; \
+                         histogram_* for avg, count, fraction, quantile, sum; *_over_time for absent, avg, count, \
+                         last, max, min, present, quantile, stddev, stdvar, sum";
 
 impl Lowering {
     pub(super) fn call(&mut self, call: &Call) -> Result<Node, PromqlError> {
@@ -29,6 +31,12 @@ impl Lowering {
             ("sort", [series]) => Ok(Node::Sort(Order::Ascending, Box::new(self.node(series)?))),
             ("sort_desc", [series]) => Ok(Node::Sort(Order::Descending, Box::new(self.node(series)?))),
             ("absent", [series]) => Ok(Node::Absent(absent_labels(series)?, Box::new(self.node(series)?))),
+            ("rate" | "increase", [range]) if let Some(requests) = RequestRange::of(name, range) => {
+                self.counter(requests)
+            }
+            ("absent_over_time", [range]) if let Some(requests) = RequestRange::of(name, range) => {
+                Ok(Node::Absent(absent_labels(range)?, Box::new(self.counter(requests)?)))
+            }
             ("absent_over_time", [range]) => {
                 Ok(Node::Absent(absent_labels(range)?, Box::new(self.over_time(Reduce::One, range)?)))
             }
@@ -95,16 +103,20 @@ impl Lowering {
     fn distribution(&mut self, figure: Statistic, tree: &Expr) -> Result<Node, PromqlError> {
         let otherwise = || {
             bad(format!(
-                "histogram_* functions require {DISTRIBUTION}, without rate or buckets. Merge apps with sum and \
-                 windows with sum_over_time, as in histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d])))"
+                "histogram_* functions require one of Hourmark's histograms, which have no buckets: use \
+                 histogram_quantile(0.99, sum(rate({DURATION}[5m]))) for minutes, or \
+                 histogram_quantile(0.99, sum(sum_over_time({DISTRIBUTION}[1d]))) for whole windows"
             ))
         };
-        let (tree, is_total) = match bare(tree) {
+        let (tree, sum) = match bare(tree) {
             Expr::Aggregate(sum) if sum.op.to_string() == "sum" => {
-                (bare(&sum.expr), !grouping(sum.modifier.as_ref()).has(APP))
+                (bare(&sum.expr), Some((grouping(sum.modifier.as_ref()), sum.modifier.as_ref())))
             }
-            tree => (tree, false),
+            tree => (tree, None),
         };
+        if let Some(range) = RequestRange::of_call(tree) {
+            return self.histogram(figure, range, sum);
+        }
         let (written, range_ms) = match tree {
             Expr::VectorSelector(selector) => (selector, 0),
             Expr::Call(call) if call.func.name == "sum_over_time" => {
@@ -121,7 +133,8 @@ impl Lowering {
         }
         let kinds = selector.has_distribution().then(|| Kind { labels: Labels::default(), figure });
         let place = self.read(written, selector, kinds.into_iter().collect())?;
-        (self.reads[place].range_ms, self.reads[place].is_total) = (range_ms, is_total);
+        self.reads[place].range_ms = range_ms;
+        self.reads[place].merge_by = sum.map(|(by, _)| by);
         Ok(Node::Read(place))
     }
 }
@@ -161,11 +174,12 @@ fn function(name: &str, numbers: &[f64]) -> Option<Function> {
 }
 
 fn unsupported<T>(name: &str) -> Result<T, PromqlError> {
-    let instead = match name {
-        "rate" | "irate" | "increase" | "resets" => {
-            "these metrics are statistics per window, not counters. Use sum_over_time(hourmark_responses[1d]) for \
-             events per day, or sum_over_time(hourmark_responses[1h]) / 3600 for events per second"
-        }
+    let instead: &str = match name {
+        "rate" | "increase" => &format!(
+            "this metric is not a counter. Use {name}({REQUESTS}[5m]), or sum_over_time(hourmark_responses[1h]) / 3600 \
+             for the events per second in whole windows"
+        ),
+        "irate" | "resets" => &format!("use rate({REQUESTS}[1m]), which is exact and has no resets"),
         "delta" | "idelta" | "deriv" | "changes" | "predict_linear" => "use x - x offset 1h to compute a change",
         "label_replace" | "label_join" => "name the series in Grafana's legend instead, for example with {{app_id}}",
         _ => &format!("the supported functions are {SUPPORTED}"),

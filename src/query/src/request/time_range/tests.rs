@@ -26,7 +26,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, InvalidParameter>) -> String {
 }
 
 /// From the month to the minute.
-fn short(period: &Range<QuarterHour>) -> String {
+fn short(period: &Range<Minute>) -> String {
     format!("{} {}", &period.start.to_string()[5..16], &period.end.to_string()[5..16])
 }
 
@@ -54,18 +54,22 @@ fn a_bad_border_is_refused() {
 #[test]
 fn times_are_read_as_people_mean_them_and_a_cut_is_told() {
     for (query, window, period, is_cut) in [
-        ("from=yesterday&to=today", Window::Hour, "10-27T00:00 10-28T00:00", false),
-        ("from=yesterday&to=today&tz=Europe/Paris", Window::Hour, "10-27T23:00 10-28T23:00", false),
-        ("from=today&to=now", Window::Hour, "10-28T00:00 10-29T00:00", false),
-        ("last=1h", Window::Hour, "10-28T22:00 10-29T00:00", true),
-        ("last=1h", Window::Quarter, "10-28T22:00 10-28T23:15", true),
-        ("last=70m", Window::Hour, "10-28T22:00 10-29T00:00", false),
-        ("from=-1w&to=now-1d", Window::Hour, "10-21T23:00 10-28T00:00", true),
-        ("from=2026-10-28T20:30&to=2026-10-28T21", Window::Hour, "10-28T21:00 10-28T21:00", true),
-        ("from=2026-10-28T20:30&to=2026-10-28T21", Window::Quarter, "10-28T20:30 10-28T21:00", false),
-        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kolkata", Window::Hour, "10-26T19:00 10-27T19:00", true),
-        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kathmandu", Window::Quarter, "10-26T18:15 10-27T18:15", false),
-        ("from=2026-10-27T00:00:00Z&to=2026-10-28&tz=-05:00", Window::Hour, "10-27T00:00 10-28T05:00", false),
+        ("from=yesterday&to=today", Resolution::Hour, "10-27T00:00 10-28T00:00", false),
+        ("from=yesterday&to=today&tz=Europe/Paris", Resolution::Hour, "10-27T23:00 10-28T23:00", false),
+        ("from=today&to=now", Resolution::Hour, "10-28T00:00 10-29T00:00", false),
+        ("last=1h", Resolution::Hour, "10-28T22:00 10-29T00:00", true),
+        ("last=1h", Resolution::Quarter, "10-28T22:00 10-28T23:15", true),
+        ("last=15m", Resolution::Minute, "10-28T22:55 10-28T23:10", false),
+        ("last=90s", Resolution::Minute, "10-28T23:08 10-28T23:10", false),
+        ("from=2026-10-28T20:32&to=2026-10-28T20:47", Resolution::Minute, "10-28T20:32 10-28T20:47", false),
+        ("from=2026-10-28T20:32&to=2026-10-28T20:47", Resolution::FiveMinutes, "10-28T20:35 10-28T20:50", true),
+        ("last=70m", Resolution::Hour, "10-28T22:00 10-29T00:00", false),
+        ("from=-1w&to=now-1d", Resolution::Hour, "10-21T23:00 10-28T00:00", true),
+        ("from=2026-10-28T20:30&to=2026-10-28T21", Resolution::Hour, "10-28T21:00 10-28T21:00", true),
+        ("from=2026-10-28T20:30&to=2026-10-28T21", Resolution::Quarter, "10-28T20:30 10-28T21:00", false),
+        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kolkata", Resolution::Hour, "10-26T19:00 10-27T19:00", true),
+        ("from=2026-10-27&to=2026-10-28&tz=Asia/Kathmandu", Resolution::Quarter, "10-26T18:15 10-27T18:15", false),
+        ("from=2026-10-27T00:00:00Z&to=2026-10-28&tz=-05:00", Resolution::Hour, "10-27T00:00 10-28T05:00", false),
     ] {
         let range = range(query).unwrap();
         assert_eq!((short(&range.period(window)).as_str(), range.cut(window).is_some()), (period, is_cut), "{query}");
@@ -78,8 +82,8 @@ fn times_are_read_as_people_mean_them_and_a_cut_is_told() {
 #[test]
 fn local_days_have_23_24_and_25_hours() {
     let hours = |query, step| {
-        let (periods, cut) = range(query).unwrap().steps(step, Window::Hour).unwrap();
-        (periods.0.iter().map(|period| (period.end.0 - period.start.0) / 4).collect::<Vec<_>>(), cut.is_some())
+        let (periods, cut) = range(query).unwrap().steps(step, Resolution::Hour).unwrap();
+        (periods.0.iter().map(|period| (period.end.0 - period.start.0) / 60).collect::<Vec<_>>(), cut.is_some())
     };
     assert_eq!(hours("from=2026-03-28&to=2026-03-31&tz=Europe/Paris", Step::Day), (vec![24, 23, 24], false));
     assert_eq!(hours("from=2026-10-24&to=2026-10-27&tz=Europe/Paris", Step::Day), (vec![24, 25, 24], false));
@@ -89,26 +93,26 @@ fn local_days_have_23_24_and_25_hours() {
         hours("from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z&tz=Asia/Kolkata", Step::Day),
         (vec![19, 5], true)
     );
-    assert_eq!(refused(range("last=200d").unwrap().steps(Step::Hour, Window::Hour)), "step");
+    assert_eq!(refused(range("last=200d").unwrap().steps(Step::Hour, Resolution::Hour)), "step");
 }
 
 #[test]
 fn the_week_before_has_the_same_local_times() {
     let (before, now) = range("from=today&tz=Europe/Paris").unwrap().with_earlier(Some("week")).unwrap();
-    assert_eq!(short(&now.period(Window::Hour)), "10-28T23:00 10-29T00:00");
-    assert_eq!(short(&before.unwrap().period(Window::Hour)), "10-21T22:00 10-21T23:00");
+    assert_eq!(short(&now.period(Resolution::Hour)), "10-28T23:00 10-29T00:00");
+    assert_eq!(short(&before.unwrap().period(Resolution::Hour)), "10-21T22:00 10-21T23:00");
     assert_eq!(refused(range("").unwrap().with_earlier(Some("week"))), "compare");
 }
 
 #[test]
 fn a_window_is_on_both_sides_of_a_comparison_only_if_the_ranges_overlap() {
     for (query, compare, window, periods) in [
-        ("last=1h", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
-        ("last=30m", "hour", Window::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
-        ("last=1h", "hour", Window::Quarter, "10-28T21:15 10-28T22:15, 10-28T22:15 10-28T23:15"),
-        ("last=1h", "day", Window::Hour, "10-27T22:00 10-28T00:00, 10-28T22:00 10-29T00:00"),
-        ("last=7d", "week", Window::Hour, "10-15T00:00 10-22T00:00, 10-22T00:00 10-29T00:00"),
-        ("last=3h", "hour", Window::Hour, "10-28T19:00 10-28T23:00, 10-28T20:00 10-29T00:00"),
+        ("last=1h", "hour", Resolution::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=30m", "hour", Resolution::Hour, "10-28T22:00 10-28T23:00, 10-28T23:00 10-29T00:00"),
+        ("last=1h", "hour", Resolution::Quarter, "10-28T21:15 10-28T22:15, 10-28T22:15 10-28T23:15"),
+        ("last=1h", "day", Resolution::Hour, "10-27T22:00 10-28T00:00, 10-28T22:00 10-29T00:00"),
+        ("last=7d", "week", Resolution::Hour, "10-15T00:00 10-22T00:00, 10-22T00:00 10-29T00:00"),
+        ("last=3h", "hour", Resolution::Hour, "10-28T19:00 10-28T23:00, 10-28T20:00 10-29T00:00"),
     ] {
         let (before, now) = range(query).unwrap().with_earlier(Some(compare)).unwrap();
         let both = format!("{}, {}", short(&before.unwrap().period(window)), short(&now.period(window)));
@@ -120,8 +124,8 @@ fn a_window_is_on_both_sides_of_a_comparison_only_if_the_ranges_overlap() {
 fn a_cut_of_the_earlier_range_alone_is_told() {
     let day = range("from=2026-10-05&to=2026-10-06&tz=Australia/Lord_Howe").unwrap();
     let (before, day) = day.with_earlier(Some("day")).unwrap();
-    assert_eq!(day.cut(Window::Hour), None);
-    assert_eq!(day.cut_with(before.as_ref(), Window::Hour).unwrap().answered.from, "2026-10-03T14:00:00Z");
+    assert_eq!(day.cut(Resolution::Hour), None);
+    assert_eq!(day.cut_with(before.as_ref(), Resolution::Hour).unwrap().answered.from, "2026-10-03T14:00:00Z");
 }
 
 proptest! {
@@ -131,7 +135,7 @@ proptest! {
         from in "(1970|2026|2261|9999)-(01|03|10|12)-(01|25|29|31)(T[012][02](:[03]0)?)?|-[0-9]{1,6}[mhdw]|.{0,16}",
         tz in "UTC|Pacific/Apia|Australia/Lord_Howe|America/Sao_Paulo|-23:59",
         step in prop::sample::select(&[Step::Quarter, Step::Hour, Step::Day, Step::Week, Step::Month]),
-        window in prop::sample::select(&[Window::Hour, Window::Quarter]),
+        window in prop::sample::select(&[Resolution::Hour, Resolution::Quarter]),
     ) {
         let Ok((before, range)) = range(&format!("from={from}&tz={tz}")).and_then(|range| range.with_earlier(Some("day"))) else { return Ok(()) };
         let whole = range.period(window);

@@ -44,6 +44,7 @@ pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderM
         Some(_) => return Err(Problem::bad_parameter("apps", format!("must be a whole number from 1 to {APPS_MAX}"))),
     };
     admin.metrics.board.show(admin.source.figures().await);
+    admin.metrics.board.show_minutes(admin.source.stored_minutes());
     Ok(metrics_answer(&headers, &admin.metrics, &apps))
 }
 

@@ -2,36 +2,66 @@
 
 use super::commands::{self, DryRun, give, key};
 use crate::access::Audit;
-use crate::admin::eraser::Eraser;
-use crate::http::{Problem, flag, read_json};
+use crate::admin::eraser::{Eraser, MinuteChange};
+use crate::http::{Problem, flag, read_json, read_parameters};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{FOREVER, Settings, SettingsChange};
-use hourmark_model::domain::{AppId, Expiry, Retention, Selection, Window, format_duration, parse_duration};
+use hourmark_api::{ChangeableSettings, FOREVER, OFF, SettingsUpdate};
+use hourmark_model::domain::{
+    AppId, Expiry, MinuteRetention, Retention, Selection, Window, format_bytes, format_duration, parse_bytes,
+    parse_duration,
+};
+use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// An old event may have to be compared with each of them.
 const PREFIXES_MAX: usize = 256;
 
+/// The parameters of `GET /v1/settings`. Unknown parameters are ignored, as they always were.
+#[derive(Debug, Deserialize)]
+struct Parameters {
+    minutes: Option<String>,
+}
+
 /// Returns the retention and time resolution settings.
-#[utoipa::path(get, path = "/v1/settings", tag = "erase", responses(
-    (status = 200, description = "The settings that this node knows", body = Settings)
-))]
-pub(super) async fn settings(State(eraser): State<Arc<dyn Eraser>>) -> Json<Settings> {
-    Json(written(&eraser.expiry(), eraser.window()))
+///
+/// `minute_retention` and `minute_disk_max` are included only with `minutes=true`, because older clients reject unknown
+/// fields.
+#[utoipa::path(get, path = "/v1/settings", tag = "erase",
+    params(
+        ("minutes" = Option<bool>, Query, description = "Include the settings for minutes. They are still omitted until all nodes are upgraded")
+    ),
+    responses(
+        (status = 200, description = "The settings that this node knows", body = ChangeableSettings),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub(super) async fn settings(
+    State(eraser): State<Arc<dyn Eraser>>,
+    uri: Uri,
+) -> Result<Json<ChangeableSettings>, Problem> {
+    let Parameters { minutes } = read_parameters(&uri)?;
+    let has_minutes = flag("minutes", minutes.as_deref())?;
+    // The revision is read first, so that a request based on this response cannot undo a change in between.
+    let expiry = eraser.expiry();
+    let minutes = eraser.minutes().filter(|_| has_minutes);
+    Ok(Json(written(&expiry, eraser.window(), minutes)))
 }
 
 /// Replaces the settings, and erases the data that is older than the new retention.
-#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = Settings,
+///
+/// A lower `minute_retention` or `minute_disk_max` also deletes minutes, which `expired` does not count. Their events stay in
+/// the hours.
+#[utoipa::path(put, path = "/v1/settings", tag = "erase", request_body = ChangeableSettings,
     params(
         ("dry_run" = Option<bool>, Query, description = "Count what would expire, without changing anything"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: a retry with the same key returns the same counts. Requires `revision`")
     ),
     responses(
-        (status = 200, description = "All partitions have applied the settings", body = SettingsChange),
+        (status = 200, description = "All partitions have applied the settings", body = SettingsUpdate),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`feature_level`, `settings_changed`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the settings may or may not have changed", body = Problem, content_type = "application/problem+json")
@@ -43,10 +73,10 @@ pub(super) async fn change_settings(
     uri: Uri,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<SettingsChange>, Problem> {
+) -> Result<Json<SettingsUpdate>, Problem> {
     let DryRun { dry_run } = commands::parameters(&uri)?;
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
-    let wanted: Settings = read_json(&headers, body).await?;
+    let wanted: ChangeableSettings = read_json(&headers, body).await?;
     if key.is_some() && wanted.revision.is_none() && !dry_run {
         // Only partitions remember keys. A late repeat would put its retention back, and so erase what has come since.
         let why = "is required with an Idempotency-Key, so that a retry cannot undo a later change: read it from GET \
@@ -55,22 +85,28 @@ pub(super) async fn change_settings(
     }
     let mut expiry = Expiry { retention: retention(&wanted)?, ..eraser.expiry() };
     let mut window = wanted.window.unwrap_or_else(|| eraser.window());
+    let change = minute_change(&wanted)?;
+    let mut minutes = change.applied_to(eraser.minutes().unwrap_or_default());
     let by_prefix: String = wanted
         .retention_by_prefix
         .iter()
         .map(|(prefix, retention)| format!(", {retention} for prefix {prefix:?}"))
         .collect();
-    let what = format!("set retention {}{by_prefix}, window {window}", wanted.retention);
+    let mut what = format!("set retention {}{by_prefix}, window {window}", wanted.retention);
+    if !change.is_empty() {
+        what += &format!(", minute retention {} within {}", minute_retention(minutes), minute_disk_max(minutes));
+    }
     audit.begin(&what, dry_run).await?;
     if !dry_run {
-        (expiry.revision, window) = eraser.set(&expiry.retention, wanted.window, wanted.revision).await?;
+        (expiry.revision, window, minutes) =
+            eraser.set_with_minutes(&expiry.retention, wanted.window, change, wanted.revision).await?;
     }
-    let settings = written(&expiry, window);
+    let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes));
     let expired = give(&*eraser, Selection::Expired(expiry), dry_run, key).await?;
-    Ok(Json(SettingsChange { settings, expired }))
+    Ok(Json(SettingsUpdate { settings, expired }))
 }
 
-fn retention(settings: &Settings) -> Result<Retention, Problem> {
+fn retention(settings: &ChangeableSettings) -> Result<Retention, Problem> {
     let name = "retention_by_prefix";
     if settings.retention_by_prefix.len() > PREFIXES_MAX {
         return Err(Problem::bad_parameter(name, format!("must have at most {PREFIXES_MAX} prefixes")));
@@ -81,6 +117,31 @@ fn retention(settings: &Settings) -> Result<Retention, Problem> {
         retention.0.insert(prefix.clone(), hours(name, kept)?);
     }
     Ok(retention)
+}
+
+fn minute_change(settings: &ChangeableSettings) -> Result<MinuteChange, Problem> {
+    Ok(MinuteChange {
+        hours: settings.minute_retention.as_deref().map(minute_hours).transpose()?,
+        bytes_max: settings.minute_disk_max.as_deref().map(minute_bytes).transpose()?,
+    })
+}
+
+fn minute_hours(text: &str) -> Result<u32, Problem> {
+    if text == OFF {
+        return Ok(0);
+    }
+    let name = "minute_retention";
+    hours(name, text).ok().flatten().filter(|hours| *hours <= MinuteRetention::HOURS_MAX).ok_or_else(|| {
+        let advice = format!("use whole hours or days up to {}, or {OFF}", hours_text(MinuteRetention::HOURS_MAX));
+        Problem::bad_parameter(name, format!("{text:?} is not a valid retention for minutes: {advice}"))
+    })
+}
+
+fn minute_bytes(text: &str) -> Result<u64, Problem> {
+    parse_bytes(text).filter(|bytes| *bytes > 0).map(|bytes| bytes as u64).ok_or_else(|| {
+        let why = format!("{text:?} is not a valid size: use a size above zero, such as 500MiB or 2GiB");
+        Problem::bad_parameter("minute_disk_max", why)
+    })
 }
 
 /// Parses a retention, which must be a whole number of hours: rounding it down would delete data early.
@@ -107,17 +168,29 @@ fn whole_hours(duration: Duration) -> Option<u32> {
     (Duration::from_hours(hours.into()) == duration).then_some(hours)
 }
 
-fn written(expiry: &Expiry, window: Window) -> Settings {
-    let text = |hours: Option<u32>| {
-        hours.map_or(FOREVER.to_owned(), |hours| format_duration(Duration::from_hours(hours.into())))
-    };
+fn written(expiry: &Expiry, window: Window, minutes: Option<MinuteRetention>) -> ChangeableSettings {
+    let text = |hours: Option<u32>| hours.map_or(FOREVER.to_owned(), hours_text);
     let mut rules = expiry.retention.0.clone();
-    Settings {
+    ChangeableSettings {
         retention: text(rules.remove("").flatten()),
         retention_by_prefix: rules.into_iter().map(|(prefix, hours)| (prefix, text(hours))).collect(),
         window: Some(window),
+        minute_retention: minutes.map(minute_retention),
+        minute_disk_max: minutes.map(minute_disk_max),
         revision: Some(expiry.revision),
     }
+}
+
+fn minute_retention(minutes: MinuteRetention) -> String {
+    if minutes.hours == 0 { OFF.to_owned() } else { hours_text(minutes.hours) }
+}
+
+fn minute_disk_max(minutes: MinuteRetention) -> String {
+    format_bytes(usize::try_from(minutes.bytes_max).unwrap_or(usize::MAX))
+}
+
+fn hours_text(hours: u32) -> String {
+    format_duration(Duration::from_hours(hours.into()))
 }
 
 #[cfg(test)]
@@ -132,5 +205,14 @@ mod tests {
         for text in ["1.5h", "0.5h", "1.01d", "0", "0h", "60m", "3600s", "1h60m", "3M", "1y"] {
             assert!(hours("retention", text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn minutes_are_off_or_kept_within_bounds() {
+        assert_eq!(["off", "1h", "31d"].map(minute_hours), [Ok(0), Ok(1), Ok(744)]);
+        for text in ["0h", "90m", "745h", "forever", ""] {
+            assert!(minute_hours(text).is_err(), "{text}");
+        }
+        assert_eq!(["2GiB", "0", "much"].map(|text| minute_bytes(text).ok()), [Some(2 << 30), None, None]);
     }
 }

@@ -113,13 +113,16 @@ export async function* appView(place, signal) {
   if (!summary) return yield [title(null), await nothingHere(place, signal)];
 
   const isDay = range === "24h";
-  const stepped = { ...app, step: isDay && summary.cut?.window === "15m" ? "15m" : "hour" };
   /** @type {[SeriesAnswer, {hours: HourAnswer[]}, SeriesAnswer | false]} */
-  const [series, { hours }, days] = await Promise.all([
-    ask("v1/series", { ...stepped, ...during(place, range) }, signal),
+  const [hourly, { hours }, days] = await Promise.all([
+    ask("v1/series", { ...app, ...during(place, range), step: "hour" }, signal),
     ask("v1/hours", { ...app, ...during(place, "24h") }, signal),
     !isDay && ask("v1/series", { ...app, ...during(place), step: "day" }, signal),
   ]);
+  // Only a series reveals 15-minute windows: a summary of recent data is exact to the minute.
+  const stepped = { ...app, step: isDay && hourly.cut?.window === "15m" ? "15m" : "hour" };
+  /** @type {SeriesAnswer} */
+  const series = stepped.step === "hour" ? hourly : await ask("v1/series", { ...stepped, ...during(place, range) }, signal);
   const earlier = await lastWeek(stepped, series, summary, signal);
   yield [
     title(coverage(summary)),

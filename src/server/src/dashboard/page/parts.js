@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { FIGURES, changeBadge, time } from "./figures.js";
 import { moment, span } from "./format.js";
-import { go, link, localZone, zone } from "./place.js";
+import { go, here, link, localZone, zone } from "./place.js";
 
 const ICONS = {
   search: "M7 12A5 5 0 1 0 7 2a5 5 0 0 0 0 10Zm7 2-3.4-3.4",
@@ -17,6 +17,9 @@ const ICONS = {
   lock: "M3.5 7h9v7h-9Zm2 0V4.5a2.5 2.5 0 0 1 5 0V7",
   alert: "M8 2.5 14 13H2Zm0 4V9m0 2v.01",
 };
+
+/** @type {Record<string, string>} */
+const WINDOWS = { "1m": "whole minutes", "5m": "5 minutes", "15m": "15 minutes", "1h": "whole hours" };
 
 /** @param {keyof typeof ICONS} name */
 export function icon(name) {
@@ -91,16 +94,16 @@ export function leastEvents(chosen) {
 
 /** Says which range the numbers are really of. @param {Covered} answer */
 export function coverage(answer) {
-  const isRunning = Date.parse(answer.to) > Date.now();
+  // A live range ends with the current minute, which may already be over by the browser's clock.
+  const isRunning = !here().until || Date.parse(answer.to) > Date.now();
   const other = zone() === localZone ? "UTC" : localZone;
-  const windows = answer.cut?.window === "15m" ? "15 minutes" : "whole hours";
   return h(
     "p.coverage",
     {},
     isRunning ? `${moment(Date.parse(answer.from))} – now` : span(answer),
     " · ",
     other === zone() ? other : h("a", { href: link({ tz: other === localZone ? "" : other }), title: `Show times in ${other}` }, zone()),
-    answer.cut && h("span", { title: `Requested range: ${span(answer.cut.asked)}` }, ` · rounded to ${windows}`),
+    answer.cut && h("span", { title: `Requested range: ${span(answer.cut.asked)}` }, ` · rounded to ${WINDOWS[answer.cut.window]}`),
   );
 }
 

@@ -72,9 +72,13 @@ async fn a_strict_request_counts_whole_or_not_at_all_and_keeps_its_sequence() {
     let early = CSV.replace("soon", "1795346103");
     for identity in [&[][..], &[(PRODUCER, "p"), (SEQUENCE, "1")]] {
         let site = Site::new();
-        for body in [format!("{GOOD}x\n"), CSV.to_owned(), early.clone()] {
+        for (body, rejected) in [(format!("{GOOD}x\n"), 1), (CSV.to_owned(), 2), (early.clone(), 1)] {
             let seen = site.post_to("/v1/events?strict=true", identity, body).await;
-            assert_eq!((seen.refusal().1.as_str(), counts(&seen)), ("lines_rejected", (400, [0, 0, 1])), "{seen:?}");
+            assert_eq!(
+                (seen.refusal().1.as_str(), counts(&seen)),
+                ("lines_rejected", (400, [0, 0, rejected])),
+                "{seen:?}"
+            );
         }
         assert_eq!(site.log.appends(), 0);
         assert_eq!(counts(&site.post_to("/v1/events?strict=true", identity, GOOD).await), (200, [1, 0, 0]));

@@ -11,7 +11,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
 use std::sync::Arc;
 
-/// Rows of a group, which is in memory until it is full: some 8 MB. Smaller ones would make the list of groups long, which stays there.
+/// Rows of a group, which is in memory until it is full: some 10 MB. Smaller ones would make the list of groups long, which stays there.
 pub const GROUP_ROWS: usize = 50_000;
 
 /// Pages of a group: some seconds of reading. Over a long range a page has few rows, and clients give up on an answer that pauses.
@@ -26,7 +26,14 @@ pub struct Parquet {
     pages: usize,
 }
 
-enum Column {
+struct Column {
+    /// Without the nulls.
+    values: Values,
+    /// If the column can be null, Parquet's definition level of each row: 1 for a value, and 0 for null.
+    levels: Option<Vec<i16>>,
+}
+
+enum Values {
     Texts(Vec<ByteArray>),
     Integers(Vec<i64>),
     Doubles(Vec<f64>),
@@ -38,15 +45,21 @@ impl Parquet {
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
         for (name, cell) in any.names().iter().zip(any.cells()) {
             let instant = LogicalType::timestamp(true, TimeUnit::MILLIS);
-            let (physical, logical, column) = match cell {
-                Cell::Text(_) => (Physical::BYTE_ARRAY, Some(LogicalType::String), Column::Texts(Vec::new())),
-                Cell::Time(_) => (Physical::INT64, Some(instant), Column::Integers(Vec::new())),
-                Cell::Count(_) => (Physical::INT64, None, Column::Integers(Vec::new())),
-                Cell::Ms(_) | Cell::Share(_) => (Physical::DOUBLE, None, Column::Doubles(Vec::new())),
+            let (physical, logical, values) = match cell {
+                Cell::Text(_) | Cell::OptionalText(_) => {
+                    (Physical::BYTE_ARRAY, Some(LogicalType::String), Values::Texts(Vec::new()))
+                }
+                Cell::Time(_) => (Physical::INT64, Some(instant), Values::Integers(Vec::new())),
+                Cell::Count(_) | Cell::OptionalCount(_) => (Physical::INT64, None, Values::Integers(Vec::new())),
+                Cell::Ms(_) | Cell::Share(_) | Cell::OptionalShare(_) => {
+                    (Physical::DOUBLE, None, Values::Doubles(Vec::new()))
+                }
             };
-            let field = Type::primitive_type_builder(name, physical).with_repetition(Repetition::REQUIRED);
+            let is_optional = cell.is_present().is_some();
+            let repetition = if is_optional { Repetition::OPTIONAL } else { Repetition::REQUIRED };
+            let field = Type::primitive_type_builder(name, physical).with_repetition(repetition);
             fields.push(Arc::new(field.with_logical_type(logical).build()?));
-            columns.push(column);
+            columns.push(Column { values, levels: is_optional.then(Vec::new) });
         }
         let schema = Type::group_type_builder("rollups").with_fields(fields).build()?;
         // The codec that every reader has.
@@ -57,13 +70,24 @@ impl Parquet {
 
     /// Adds a row.
     pub fn add(&mut self, row: &Row<'_>) -> Result<()> {
-        for pair in self.columns.iter_mut().zip(row.cells()) {
-            match pair {
-                (Column::Texts(texts), Cell::Text(text)) => texts.push(text.into()),
-                (Column::Integers(times), Cell::Time(time)) => times.push(time.start().0.cast_signed()),
-                (Column::Integers(counts), Cell::Count(count)) => counts.push(count.try_into().unwrap_or(i64::MAX)),
-                (Column::Doubles(all), Cell::Ms(Milliseconds::Exact(ns))) => all.push(ms_from_ns(ns)),
-                (Column::Doubles(all), Cell::Ms(Milliseconds::Near(value)) | Cell::Share(value)) => all.push(value),
+        for (column, cell) in self.columns.iter_mut().zip(row.cells()) {
+            let is_present = cell.is_present().unwrap_or(true);
+            if let Some(levels) = &mut column.levels {
+                levels.push(i16::from(is_present));
+            }
+            if !is_present {
+                continue;
+            }
+            match (&mut column.values, cell) {
+                (Values::Texts(texts), Cell::Text(text)) => texts.push(text.into()),
+                (Values::Texts(texts), Cell::OptionalText(Some(text))) => texts.push(text.as_str().into()),
+                (Values::Integers(times), Cell::Time(time)) => times.push(time.start().0.cast_signed()),
+                (Values::Integers(counts), Cell::Count(count) | Cell::OptionalCount(Some(count))) => {
+                    counts.push(count.try_into().unwrap_or(i64::MAX))
+                }
+                (Values::Doubles(all), Cell::Ms(Milliseconds::Exact(ns))) => all.push(ms_from_ns(ns)),
+                (Values::Doubles(all), Cell::Ms(Milliseconds::Near(value)) | Cell::Share(value)) => all.push(value),
+                (Values::Doubles(all), Cell::OptionalShare(Some(value))) => all.push(value),
                 _ => unreachable!("all rows of an export have the same columns"),
             }
         }
@@ -93,10 +117,12 @@ impl Parquet {
         let mut group = self.writer.next_row_group()?;
         for column in &mut self.columns {
             let mut writer = group.next_column()?.expect("the schema was made of these columns");
-            match column {
-                Column::Texts(all) => writer.typed::<ByteArrayType>().write_batch(&std::mem::take(all), None, None),
-                Column::Integers(all) => writer.typed::<Int64Type>().write_batch(&std::mem::take(all), None, None),
-                Column::Doubles(all) => writer.typed::<DoubleType>().write_batch(&std::mem::take(all), None, None),
+            let levels = column.levels.as_mut().map(std::mem::take);
+            let levels = levels.as_deref();
+            match &mut column.values {
+                Values::Texts(all) => writer.typed::<ByteArrayType>().write_batch(&std::mem::take(all), levels, None),
+                Values::Integers(all) => writer.typed::<Int64Type>().write_batch(&std::mem::take(all), levels, None),
+                Values::Doubles(all) => writer.typed::<DoubleType>().write_batch(&std::mem::take(all), levels, None),
             }?;
             writer.close()?;
         }

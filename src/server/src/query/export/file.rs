@@ -4,12 +4,13 @@ use super::columnar::Parquet;
 use super::row::{Cell, Row};
 use crate::http::Problem;
 use hourmark_api::csv;
-use hourmark_model::domain::{QuarterHour, ResponseTime, Rollup, SketchConfig};
-use hourmark_model::format::{AppRollups, Periods};
+use hourmark_model::domain::{Minute, ResponseTime, Rollup, Route, SketchConfig};
+use hourmark_model::format::{RouteFilter, SeriesRollups, Spans};
 use hourmark_query::error::Error;
 use hourmark_query::request::measures::Measures;
 use hourmark_query::request::time_range::Times;
 use hourmark_query::response::overview::Point;
+use hourmark_query::scan::Scan;
 use serde::Serialize;
 
 /// The format of an export.
@@ -49,7 +50,9 @@ impl Format {
 
 /// An export that is being written.
 pub struct File {
-    periods: Periods,
+    periods: Spans,
+    /// Whether the rows are those of routes.
+    has_routes: bool,
     measures: Measures,
     writer: Writer,
 }
@@ -64,17 +67,21 @@ enum Writer {
 #[derive(Serialize)]
 struct Line<'a> {
     app_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    route: Option<&'a str>,
     #[serde(flatten)]
     point: Point,
 }
 
 impl File {
-    /// A file without rows.
-    pub fn new(format: Format, periods: Periods, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
+    /// Begins a file for the pages of this scan.
+    pub fn new(format: Format, scan: &Scan, measures: Measures, sketch: &SketchConfig) -> Result<File, Error> {
         // All rows have the same columns, and a file has them even if it gets no row.
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
-        let any = Row { app: "", period: QuarterHour(0)..QuarterHour(1), measured: measures.of(&any) };
+        let has_routes = scan.routes == RouteFilter::Each;
+        let any =
+            Row { app: "", route: has_routes.then_some(""), period: Minute(0)..Minute(1), measured: measures.of(&any) };
         let writer = match format {
             Format::Csv => {
                 let mut writer = csv::Writer::new(csv::Dialect::Spreadsheet);
@@ -84,19 +91,23 @@ impl File {
             Format::Ndjson => Writer::Ndjson(Vec::new()),
             Format::Parquet => Writer::Parquet(Box::new(Parquet::new(&any).map_err(failed)?)),
         };
-        Ok(File { periods, measures, writer })
+        Ok(File { periods: scan.periods.clone(), has_routes, measures, writer })
     }
 
     /// Adds the rows of a page, and returns the next bytes of the file, which may be none.
-    pub fn add(&mut self, apps: &[AppRollups]) -> Result<Vec<u8>, Error> {
-        for app in apps {
-            for (place, rollup) in &app.rollups {
+    pub fn add(&mut self, page: &[SeriesRollups]) -> Result<Vec<u8>, Error> {
+        let has_routes = self.has_routes;
+        // A scan of routes also returns each app as a whole. With those rows, a sum over the file would count events twice.
+        for series in page.iter().filter(|series| series.route.is_some() == has_routes) {
+            let route = series.route.as_ref().map(Route::as_str);
+            for (place, rollup) in &series.rollups {
                 let period = self
                     .periods
                     .0
                     .get(*place)
                     .ok_or_else(|| failed("the result contains a period that was not requested"))?;
-                let row = Row { app: app.app.as_str(), period: period.clone(), measured: self.measures.of(rollup) };
+                let row =
+                    Row { app: series.app.as_str(), route, period: period.clone(), measured: self.measures.of(rollup) };
                 match &mut self.writer {
                     Writer::Csv(writer) => write_csv(writer, &row).map_err(failed)?,
                     Writer::Ndjson(bytes) => write_line(bytes, row).map_err(failed)?,
@@ -121,8 +132,11 @@ impl File {
     }
 }
 
-fn write_line(bytes: &mut Vec<u8>, Row { app, period, measured }: Row<'_>) -> serde_json::Result<()> {
-    serde_json::to_writer(&mut *bytes, &Line { app_id: app, point: Point { times: Times::from(&period), measured } })?;
+fn write_line(bytes: &mut Vec<u8>, Row { app, route, period, measured }: Row<'_>) -> serde_json::Result<()> {
+    serde_json::to_writer(
+        &mut *bytes,
+        &Line { app_id: app, route, point: Point { times: Times::from(&period), measured } },
+    )?;
     bytes.push(b'\n');
     Ok(())
 }
@@ -135,9 +149,11 @@ fn write_csv(writer: &mut csv::Writer, row: &Row<'_>) -> serde_json::Result<()> 
         match cell {
             Cell::Text(text) => field.extend(csv::escape_formula(text).as_bytes()),
             Cell::Time(time) => field.extend(csv::spreadsheet_time(&time.to_string()).as_bytes()),
-            Cell::Count(count) => serde_json::to_writer(&mut field, &count)?,
+            Cell::Count(count) | Cell::OptionalCount(Some(count)) => serde_json::to_writer(&mut field, &count)?,
             Cell::Ms(ms) => serde_json::to_writer(&mut field, &ms)?,
-            Cell::Share(share) => serde_json::to_writer(&mut field, &share)?,
+            Cell::Share(share) | Cell::OptionalShare(Some(share)) => serde_json::to_writer(&mut field, &share)?,
+            Cell::OptionalText(Some(text)) => field.extend(text.as_bytes()),
+            Cell::OptionalCount(None) | Cell::OptionalShare(None) | Cell::OptionalText(None) => {}
         }
         writer.write_field(&field);
     }

@@ -1,25 +1,43 @@
 //! A row of an export, and its columns in the formats that have some.
 
-use hourmark_model::domain::QuarterHour;
+use crate::query::csv::{LAST_COLUMNS, status_counts};
+use hourmark_model::domain::Minute;
 use hourmark_query::request::measures::Measured;
 use hourmark_query::response::milliseconds::Milliseconds;
 use std::ops::Range;
 
-/// The numbers of an app in a period.
+/// The numbers of an app or route in a period.
 pub struct Row<'a> {
     pub app: &'a str,
-    pub period: Range<QuarterHour>,
+    /// Set in all rows of an export, or in none.
+    pub route: Option<&'a str>,
+    pub period: Range<Minute>,
     pub measured: Measured,
 }
 
-/// A value of a row.
-#[derive(Debug, Clone, Copy)]
+/// A value of a row. The optional kinds are those of columns that can be null.
+#[derive(Debug, Clone)]
 pub enum Cell<'a> {
     Text(&'a str),
-    Time(QuarterHour),
+    Time(Minute),
     Count(u64),
     Ms(Milliseconds),
     Share(f64),
+    OptionalCount(Option<u64>),
+    OptionalShare(Option<f64>),
+    OptionalText(Option<String>),
+}
+
+impl Cell<'_> {
+    /// Returns whether it has a value; `None` if its column cannot be null.
+    pub fn is_present(&self) -> Option<bool> {
+        match self {
+            Cell::Text(_) | Cell::Time(_) | Cell::Count(_) | Cell::Ms(_) | Cell::Share(_) => None,
+            Cell::OptionalCount(count) => Some(count.is_some()),
+            Cell::OptionalShare(share) => Some(share.is_some()),
+            Cell::OptionalText(text) => Some(text.is_some()),
+        }
+    }
 }
 
 impl<'a> Row<'a> {
@@ -32,6 +50,8 @@ impl<'a> Row<'a> {
         names.extend(below.iter().flat_map(|_| ["below_count", "below_share"].map(str::to_owned)));
         names.extend(apdex.iter().map(|_| "apdex_value".to_owned()));
         names.extend(slo.iter().map(|_| "slo_spent".to_owned()));
+        names.extend(LAST_COLUMNS.map(str::to_owned));
+        names.extend(self.route.map(|_| "route".to_owned()));
         names
     }
 
@@ -47,6 +67,14 @@ impl<'a> Row<'a> {
         cells.extend(below.iter().flat_map(|below| [Cell::Count(below.count), Cell::Share(below.share)]));
         cells.extend(apdex.iter().map(|apdex| Cell::Share(apdex.value)));
         cells.extend(slo.iter().map(|slo| Cell::Share(slo.spent)));
+        cells.extend([
+            Cell::OptionalCount(numbers.error_count),
+            Cell::OptionalShare(numbers.error_rate),
+            Cell::OptionalCount(numbers.outcome_count),
+            Cell::OptionalText(numbers.statuses.as_ref().map(status_counts)),
+            Cell::OptionalCount(numbers.sample_count),
+        ]);
+        cells.extend(self.route.map(Cell::Text));
         cells
     }
 }

@@ -50,21 +50,22 @@ async fn begun(routes: &Routes) -> Response<Body> {
 async fn csv_has_a_row_for_each_app_or_step_and_its_header_even_without_one() {
     let fake = fake();
     let header = "app_id,from,to,count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1";
+    let last = "error_count,error_rate,outcome_count,statuses,sample_count";
     let seen = export(&fake, "from=2026-11-22&q=1,1&below=20&apdex=100&slo=0.5").await;
     let mut rows = lines(&seen);
-    assert_eq!(rows.remove(0), format!("{header},below_count,below_share,apdex_value,slo_spent"));
+    assert_eq!(rows.remove(0), format!("{header},below_count,below_share,apdex_value,slo_spent,{last}"));
     rows.sort_unstable();
     assert_eq!(
         rows,
         [
-            "\"'=a,b\",2026-11-22 00:00:00,2026-11-22 21:00:00,1,0,400.0,400.0,400.0,400.0,400.0,400.0,0,0.0,0.5,2.0",
-            "cart,2026-11-22 00:00:00,2026-11-22 21:00:00,2,0,15.0,10.0,20.0,15.0,30.0,20.0,1,0.5,1.0,1.0"
+            "\"'=a,b\",2026-11-22 00:00:00,2026-11-22 21:00:00,1,0,400.0,400.0,400.0,400.0,400.0,400.0,0,0.0,0.5,2.0,,,,,",
+            "cart,2026-11-22 00:00:00,2026-11-22 21:00:00,2,0,15.0,10.0,20.0,15.0,30.0,20.0,1,0.5,1.0,1.0,,,,,"
         ]
     );
     assert!(!seen.headers.contains_key("hourmark-cut"));
     assert_eq!(lines(&export(&fake, "step=hour&contains=AR").await).len(), 3);
     for nothing in ["prefix=z", "from=2026-11-22&to=2026-11-22", "from=2026-11-22&to=2026-11-22&step=day"] {
-        assert_eq!(lines(&export(&fake, &format!("{nothing}&q=1")).await), [header]);
+        assert_eq!(lines(&export(&fake, &format!("{nothing}&q=1")).await), [format!("{header},{last}")]);
     }
 }
 
@@ -94,7 +95,7 @@ async fn parquet_has_every_row_once_across_pages_and_groups() {
     }
     assert_eq!((seen.len(), seen.first().unwrap().1), (apps * 20, Hour(HOUR - 20).start().0.cast_signed()));
     let empty = SerializedFileReader::new(export(&fake, "format=parquet&prefix=z").await.body).unwrap();
-    assert_eq!(empty.metadata().file_metadata().schema_descr().num_columns(), 14);
+    assert_eq!(empty.metadata().file_metadata().schema_descr().num_columns(), 19);
 }
 
 #[tokio::test]

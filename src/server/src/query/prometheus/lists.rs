@@ -1,12 +1,19 @@
 //! The lists that editors of queries and variables of dashboards are filled from: series, labels and their values.
 //!
 //! They go by each app's first and last hour, and read no rollup. So they may have an app that has only a gap in the range.
+//! Only the routes, outcomes and statuses of the request metrics need a scan, which reads whole hours.
 
 use super::ApiRequest;
-use hourmark_model::format::{AppFilter, AppHours, AppSelection};
+use futures::TryStreamExt as _;
+use hourmark_auth::Scope;
+use hourmark_model::domain::{EventTime, Resolution};
+use hourmark_model::format::{AppFilter, AppHours, AppSelection, SeriesRollups, Spans};
 use hourmark_query::error::Error;
-use hourmark_query::promql::{APP, LISTED_MAX, Labels, PromqlError, SELECTORS_MAX, Selector, check_regexes};
+use hourmark_query::promql::{
+    APP, LISTED_MAX, Labels, OUTCOME, PromqlError, ROUTE, Requests, SELECTORS_MAX, STATUS, Selector, check_regexes,
+};
 use hourmark_query::request::APPS_MAX;
+use hourmark_query::scan::accumulator::Reduction;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,28 +21,48 @@ use std::sync::Arc;
 /// Memory for one entry of a list and its text in the response, with a name of the usual length.
 const ENTRY_BYTES: usize = 400;
 
+/// How far a scan goes back if the request has no `start`: a day. All routes of all time could take minutes to read.
+const SCAN_MS_DEFAULT: i64 = 24 * 3_600_000;
+
+/// What the entries of a list depend on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    /// Only on the metrics, so one app of each selector is enough.
+    Metrics,
+    Apps,
+    /// On the values of this label of the request metrics.
+    Values(&'static str),
+    Series,
+}
+
 /// `/api/v1/series`.
 pub async fn series(asked: ApiRequest) -> Result<String, Error> {
     if asked.form.get("match[]").is_none() {
         return Err(PromqlError::BadData("parameter match[]: is missing".to_owned()).into());
     }
-    asked.list(true, |kinds, app| kinds.iter().map(|kind| kind.clone().with(APP, app)).collect()).await
+    asked.list(Detail::Series, |kinds, app| kinds.iter().map(|kind| kind.clone().with(APP, app)).collect()).await
 }
 
 /// `/api/v1/labels`.
 pub async fn labels(asked: ApiRequest) -> Result<String, Error> {
-    asked.list(false, |kinds, _| kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).collect()).await
+    asked
+        .list(Detail::Metrics, |kinds, _| {
+            kinds.iter().flat_map(Labels::pairs).map(|pair| pair.0).chain([APP]).collect()
+        })
+        .await
 }
 
 /// `/api/v1/label/{name}/values`.
 pub async fn values(asked: ApiRequest, name: String) -> Result<String, Error> {
     if name == APP {
-        return asked.list(true, |_, app| vec![app.to_owned()]).await;
+        return asked.list(Detail::Apps, |_, app| vec![app.to_owned()]).await;
     }
+    let detail =
+        [OUTCOME, ROUTE, STATUS].into_iter().find(|label| *label == name).map_or(Detail::Metrics, Detail::Values);
     let values = move |kinds: &[Labels], _: &str| {
         kinds.iter().map(|kind| kind.get(&name).to_owned()).filter(|value| !value.is_empty()).collect()
     };
-    asked.list(false, values).await
+    asked.list(detail, values).await
 }
 
 #[derive(Serialize)]
@@ -51,7 +78,29 @@ struct Listed {
     selector: Selector,
     /// The labels of the series that it has of each app.
     kinds: Vec<Labels>,
+    /// The request metrics whose series only a scan can find.
+    scanned: Vec<Requests>,
     filters: Vec<AppFilter>,
+}
+
+impl Listed {
+    fn new(selector: Selector, detail: Detail, scope: Option<&Scope>) -> Result<Listed, PromqlError> {
+        let mut kinds = selector.listed()?;
+        let mut scanned = selector.requests();
+        match detail {
+            Detail::Series => {}
+            Detail::Values(label) => {
+                kinds.clear();
+                scanned.retain(|requests| requests.metric.labels.contains(&label));
+                scanned.truncate(1);
+            }
+            Detail::Apps if kinds.is_empty() && scanned.iter().all(Requests::is_filtered) => scanned.truncate(1),
+            Detail::Apps | Detail::Metrics => kinds.extend(scanned.drain(..).map(|requests| requests.placeholder())),
+        }
+        let is_empty = kinds.is_empty() && scanned.is_empty();
+        let filters = if is_empty { Vec::new() } else { selector.apps.narrow(scope).filters };
+        Ok(Listed { selector, kinds, scanned, filters })
+    }
 }
 
 /// A list that is being collected.
@@ -90,23 +139,60 @@ impl<T: Ord, F: Fn(&[Labels], &str) -> Vec<T>> Collection<T, F> {
         }
         Ok(false)
     }
+
+    /// Adds the matching series of a page of a scan, until the list is full.
+    fn add_scanned(
+        &mut self,
+        listed: &Listed,
+        requests: &Requests,
+        page: &[SeriesRollups],
+        check_alive: impl Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let apps = listed.selector.apps.clone();
+        for found in page {
+            check_alive()?;
+            if self.entries.len() <= self.entries_max && apps.has(found.app.as_str()) {
+                let series = requests.listed(found);
+                if !series.is_empty() {
+                    self.entries.extend((self.entries_of)(&series, found.app.as_str()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the hours that the time range touches, as one period; `None` if there are none.
+    fn hours(&self, now: EventTime) -> Option<Spans> {
+        let end = if self.end == i64::MAX { now.0 as i64 } else { self.end };
+        let start = if self.start == i64::MIN { end.min(now.0 as i64) - SCAN_MS_DEFAULT } else { self.start };
+        let time = |ms: i64| EventTime(ms.clamp(0, EventTime::end().0 as i64).unsigned_abs());
+        let hours = Resolution::Hour.floor(time(start))..Resolution::Hour.ceil(time(end + 1));
+        (!hours.is_empty()).then(|| Spans(vec![hours]))
+    }
 }
 
 impl ApiRequest {
     /// Lists the entries of each selector's series and apps.
     async fn list<T: Ord + Serialize + Send + 'static>(
         &self,
-        differs_by_app: bool,
+        detail: Detail,
         entries_of: impl Fn(&[Labels], &str) -> Vec<T> + Send + 'static,
     ) -> Result<String, Error> {
         let limit = self.form.limit()?.filter(|limit| *limit <= LISTED_MAX);
         let entries_max = limit.unwrap_or(LISTED_MAX);
         let start = self.form.time("start")?.unwrap_or(i64::MIN);
         let end = self.form.time("end")?.unwrap_or(i64::MAX);
+        let differs_by_app = detail != Detail::Metrics;
         let mut collection =
             Collection { entries: BTreeSet::new(), entries_max, entries_of, differs_by_app, start, end };
-        let (selectors, regex_bytes) = self.selectors().await?;
+        let (selectors, regex_bytes) = self.selectors(detail).await?;
         'selectors: for listed in selectors.into_iter().map(Arc::new) {
+            for requests in &listed.scanned {
+                collection = self.scan(collection, &listed, requests, regex_bytes).await?;
+            }
+            if listed.kinds.is_empty() {
+                continue;
+            }
             for filter in &listed.filters {
                 let mut next = Some(None);
                 while let Some(after) = next {
@@ -136,8 +222,34 @@ impl ApiRequest {
         Ok(self.query.compute(|| serde_json::to_string(&list())).await.expect("texts always serialize"))
     }
 
+    /// Adds the series of a request metric to a list.
+    async fn scan<T: Ord + Send + 'static, F: Fn(&[Labels], &str) -> Vec<T> + Send + 'static>(
+        &self,
+        mut collection: Collection<T, F>,
+        listed: &Arc<Listed>,
+        requests: &Requests,
+        regex_bytes: usize,
+    ) -> Result<Collection<T, F>, Error> {
+        // During a rolling upgrade, no event has a route or outcome yet, and old nodes would reject the scan.
+        let hours =
+            collection.hours(self.query.conditions().now()).filter(|_| self.query.conditions().has_breakdowns());
+        let Some(scan) = hours.and_then(|hours| requests.scan(listed.filters.clone(), hours, Reduction::Apps)) else {
+            return Ok(collection);
+        };
+        let mut pages = self.query.pages(scan, &self.consistency).await?;
+        while collection.entries.len() <= collection.entries_max {
+            let Some((page, _)) = pages.try_next().await? else { break };
+            let (listed, requests, check_alive) = (listed.clone(), requests.clone(), self.check_alive());
+            let add =
+                move || collection.add_scanned(&listed, &requests, &page.series, check_alive).map(|()| collection);
+            collection = self.query.compute(add).await?;
+            self.query.reserve(regex_bytes + collection.entries.len() * ENTRY_BYTES)?;
+        }
+        Ok(collection)
+    }
+
     /// Parses the parameters `match[]`. Also returns the memory that their regular expressions need.
-    async fn selectors(&self) -> Result<(Vec<Listed>, usize), Error> {
+    async fn selectors(&self, detail: Detail) -> Result<(Vec<Listed>, usize), Error> {
         let texts: Vec<_> = self.form.all("match[]").map(str::to_owned).collect();
         let expressions: usize = texts.iter().map(|text| text.matches('~').count()).sum();
         if texts.len().max(expressions) > SELECTORS_MAX {
@@ -152,10 +264,7 @@ impl ApiRequest {
             let selectors = texts.iter().map(|text| Selector::parse(text));
             let mut listed = Vec::new();
             for selector in selectors.chain(texts.is_empty().then(|| Ok(Selector::all()))) {
-                let selector = selector?;
-                let kinds = selector.listed()?;
-                let filters = if kinds.is_empty() { Vec::new() } else { selector.apps.narrow(scope.as_ref()).filters };
-                listed.push(Listed { selector, kinds, filters });
+                listed.push(Listed::new(selector?, detail, scope.as_ref())?);
             }
             Ok((listed, regex_bytes))
         };

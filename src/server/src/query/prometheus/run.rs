@@ -2,11 +2,21 @@
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
-use hourmark_model::domain::Window;
+use hourmark_model::domain::{Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::promql::{Budget, Columns, Plan, Reading, Shape, Steps, check_regexes, render};
+use hourmark_query::promql::{Budget, Columns, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
 use hourmark_query::scan::Scan;
+use hourmark_query::scan::accumulator::Accumulator;
 use std::sync::Arc;
+
+/// How often a query tries minutes before it uses only hours. Each partition drops minutes by its own disk budget, so each attempt can
+/// meet a later hour without them.
+const MINUTE_ATTEMPTS_MAX: usize = 4;
+
+const ESTIMATED: &str = "some results are estimates, because they include sampled events with weights";
+const OVERFLOWED: &str = "an app has too many routes, so some of its events count in the route (other), and the results \
+                          for its routes may be incomplete";
+const IN_HOURS: &str = "some hours in this time range have no 15-minute windows, so all samples cover whole hours";
 
 /// `/api/v1/query`.
 pub async fn instant(asked: ApiRequest) -> Result<String, Error> {
@@ -32,6 +42,29 @@ struct Compiled {
     regex_bytes: usize,
 }
 
+/// What the scans of request metrics have found that limits the accuracy of the result.
+#[derive(Default)]
+struct Caveats {
+    is_estimated: bool,
+    has_overflow: bool,
+}
+
+impl Caveats {
+    fn add(&mut self, page: &Accumulator) {
+        let mut rollups = page.totals.iter().chain(page.series.iter().flat_map(|series| &series.rollups));
+        self.is_estimated |= rollups.any(|(_, rollup)| rollup.is_estimated());
+        self.has_overflow |= page.has_overflow;
+    }
+}
+
+/// How an attempt to run a query has ended.
+enum Attempt {
+    /// With this response body.
+    Done(String),
+    /// A request metric needs the minutes of this hour, which has none.
+    NoMinutes(Hour),
+}
+
 impl ApiRequest {
     async fn run(&self, steps: Steps, shape: Shape) -> Result<String, Error> {
         let text = self.form.get("query").ok_or_else(|| missing("query"))?.to_owned();
@@ -46,29 +79,62 @@ impl ApiRequest {
         self.query.in_windows(|window| self.run_in(window, compiled.clone(), steps, shape)).await
     }
 
+    /// Runs a query. Whenever it meets an hour without minutes, it starts again and uses minutes only after that hour.
     async fn run_in(
         &self,
-        window: Window,
+        window: Resolution,
         compiled: Arc<Compiled>,
         steps: Steps,
         shape: Shape,
     ) -> Result<String, Error> {
-        let columns = Arc::new(Columns::new(&compiled.plan, steps, window)?);
+        let mut minutes = Minutes { from: self.query.conditions().minutes_from(), now: self.query.conditions().now() };
+        let mut attempts = 0;
+        loop {
+            let columns = {
+                let compiled = compiled.clone();
+                self.query.compute(move || Columns::new(&compiled.plan, steps, window, minutes)).await?
+            };
+            attempts += 1;
+            match self.attempt(window, compiled.clone(), Arc::new(columns), shape).await? {
+                Attempt::Done(body) => return Ok(body),
+                Attempt::NoMinutes(hour) if minutes.from.is_none() => return Err(Error::Undivided(hour)),
+                Attempt::NoMinutes(hour) => minutes.from = (attempts < MINUTE_ATTEMPTS_MAX).then_some(Hour(hour.0 + 1)),
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
+        window: Resolution,
+        compiled: Arc<Compiled>,
+        columns: Arc<Columns>,
+        shape: Shape,
+    ) -> Result<Attempt, Error> {
         let mut read = Vec::new();
         let mut budget = Budget::default();
+        let mut caveats = Caveats::default();
         for place in 0..compiled.plan.reads.len() {
             let (mut reading, scan) = self.begin(&compiled, place, &columns, budget).await?;
             if let Some(scan) = scan {
-                reading = self.read(reading, scan, &columns, compiled.regex_bytes).await?;
+                let caveats = compiled.plan.reads[place].requests.is_some().then_some(&mut caveats);
+                reading = match self.read(reading, scan, &columns, compiled.regex_bytes, caveats).await {
+                    Err(Error::Undivided(hour)) if compiled.plan.reads[place].requests.is_some() => {
+                        return Ok(Attempt::NoMinutes(hour));
+                    }
+                    result => result?,
+                };
             }
             let (series, taken) = self.query.compute(move || reading.finish()).await?;
             read.push(series);
             budget = taken;
         }
-        let warning = (window != self.query.conditions().window()).then(|| {
-            "some hours in this time range have no 15-minute windows, so all samples cover whole hours".to_owned()
-        });
-        Ok(self.query.compute(move || render(&compiled.plan, &columns, (read, budget), shape, warning)).await?)
+        let is_in_hours = window != Resolution::from(self.query.conditions().window());
+        let warnings = [(is_in_hours, IN_HOURS), (caveats.is_estimated, ESTIMATED), (caveats.has_overflow, OVERFLOWED)];
+        let warnings: Vec<_> =
+            warnings.iter().filter(|(applies, _)| *applies).map(|(_, text)| (*text).to_owned()).collect();
+        let body =
+            self.query.compute(move || render(&compiled.plan, &columns, (read, budget), shape, warnings)).await?;
+        Ok(Attempt::Done(body))
     }
 
     /// Begins the read at `place`. That parses its regular expressions once more, to narrow the scan.
@@ -93,17 +159,21 @@ impl ApiRequest {
         scan: Scan,
         columns: &Arc<Columns>,
         regex_bytes: usize,
+        mut caveats: Option<&mut Caveats>,
     ) -> Result<Reading, Error> {
         let mut pages = self.query.pages(scan, &self.consistency).await?;
         while let Some((page, _)) = pages.try_next().await? {
+            if let Some(caveats) = &mut caveats {
+                caveats.add(&page);
+            }
             let check_alive = self.check_alive();
             let query = self.query.clone();
             let columns = columns.clone();
             let add = move || {
                 reading.add_totals(&page.totals);
-                for app in &page.apps {
+                for series in &page.series {
                     check_alive()?;
-                    reading.add(app)?;
+                    reading.add(series)?;
                     query.reserve(regex_bytes + reading.bytes(&columns))?;
                 }
                 reading.drop_regex_caches();

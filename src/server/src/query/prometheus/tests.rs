@@ -1,12 +1,14 @@
 //! Prometheus' API, asked of a cluster in memory.
 
+mod requests;
+
 use super::form::Form;
 use crate::http::testing::{Seen, ask, send};
 use crate::query::tests::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
 use hourmark_model::domain::{EventTime, Hour, NS_PER_MS, QuarterHour, ResponseTime, Rollup, Window};
-use hourmark_query::promql::DISTRIBUTION;
+use hourmark_query::promql::{DISTRIBUTION, REQUEST_METRICS};
 use hourmark_query::testing::{Fake, Leaders};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proptest::prelude::*;
@@ -233,7 +235,7 @@ async fn lists_have_the_apps_that_reach_into_the_range() {
     let router = fake().router();
     let list = async |path: &str| ask(&router, &format!("/api/v1/{}", path.replace('"', "%22"))).await.json();
     for (path, data) in [
-        ("labels", json!(["__name__", "app_id", "limit", "quantile"])),
+        ("labels", json!(["__name__", "app_id", "limit", "outcome", "quantile", "route", "status"])),
         ("labels?match[]=hourmark_responses", json!(["__name__", "app_id"])),
         ("labels?end=100", json!([])),
         ("label/app_id/values", json!(["a", "b", "c.d"])),
@@ -273,10 +275,12 @@ async fn metrics_of_apps_that_the_documentation_names_exist() {
         let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_alphanumeric());
         words.filter(|word| word.starts_with("hourmark_") && *word != DISTRIBUTION).map(String::from).collect()
     };
-    let (scraped, named) =
-        (names(&fake().query().scrape("", 2).await), names(include_str!("../../../../../docs/guides/grafana.md")));
+    let pages =
+        [include_str!("../../../../../docs/guides/grafana.md"), include_str!("../../../../../docs/guides/alerting.md")];
+    let (scraped, named) = (names(&fake().query().scrape("", 2).await), names(&pages.concat()));
     assert!(!named.is_empty());
-    assert_eq!(named.iter().find(|name| !scraped.contains(name)), None);
+    let is_request_metric = |name: &str| REQUEST_METRICS.iter().any(|metric| metric.name == name);
+    assert_eq!(named.iter().find(|name| !scraped.contains(name) && !is_request_metric(name)), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -117,8 +117,9 @@ async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
     }
     let request = Request::get("/v1/top?q=1&below=300&by=name&limit=1").header(header::ACCEPT, "text/csv");
     let csv = send(&fake.router(), request.body(Body::empty()).unwrap()).await.body;
-    let expected = "app_id,count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1,below_count,below_share\r\n\
-                    a,10,0,360.0,100.0,1201.0,100.0,3600.0,1201.0,7,0.7\r\n";
+    let expected = "app_id,count,late,average_ms,min_ms,max_ms,median_ms,sum_ms,q1,below_count,below_share,\
+                    error_count,error_rate,outcome_count,statuses,sample_count\r\n\
+                    a,10,0,360.0,100.0,1201.0,100.0,3600.0,1201.0,7,0.7,,,,,\r\n";
     assert_eq!(std::str::from_utf8(&csv).unwrap(), expected);
 }
 

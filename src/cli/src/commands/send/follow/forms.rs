@@ -84,7 +84,7 @@ impl Forms<'_> {
             }
             self.said = Some(what);
         }
-        Ok(Some(plan))
+        Ok(Some(fields.weighted(plan)))
     }
 }
 

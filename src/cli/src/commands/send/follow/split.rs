@@ -11,10 +11,11 @@ use crate::body_format::BodyFormat;
 use bytes::Bytes;
 use hourmark_auth::Scope;
 use hourmark_client::{ErrorResponse, Rejection};
-use hourmark_model::domain::{EventTime, ResponseTime};
-use hourmark_model::format::{self, Batch, BatchBuilder};
+use hourmark_model::domain::{Details, EventTime, ResponseTime};
+use hourmark_model::format::{self, Batch, BatchBuilder, Detail};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The events of one app in a batch.
 #[derive(Debug)]
@@ -23,6 +24,10 @@ pub struct App {
     /// The positions of its events in the batch, counted from 1 as in a receipt.
     pub places: Range<u64>,
     events: Vec<(EventTime, ResponseTime)>,
+    /// One for each event, or none.
+    details: Vec<Detail>,
+    /// The routes of the whole batch.
+    routes: Arc<[String]>,
 }
 
 /// The progress of a batch that is sent in parts. Apps are given by their index in [`apps_of`] that batch.
@@ -64,12 +69,16 @@ pub fn may_be_caused_by_line(response: &ErrorResponse, format: BodyFormat) -> bo
 pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
     let mut apps: Vec<App> = Vec::new();
     if !batch.is_empty() {
-        Batch::decode(batch)?.for_each_app(|name, events| {
+        let batch = Batch::decode(batch)?;
+        let routes: Arc<[String]> = batch.routes().iter().map(|route| (*route).to_owned()).collect();
+        batch.for_each_app_with_details(|name, events, details| {
             let first = apps.last().map_or(1, |app| app.places.end);
             apps.push(App {
                 name: name.to_owned(),
                 places: first..first + events.len() as u64,
                 events: events.to_vec(),
+                details: details.to_vec(),
+                routes: routes.clone(),
             });
         });
     }
@@ -80,8 +89,12 @@ pub fn apps_of(batch: &[u8]) -> Result<Vec<App>, format::Error> {
 pub fn batch_of(apps: &[App], part: &[usize]) -> Bytes {
     let mut builder = BatchBuilder::default();
     for app in part.iter().map(|index| &apps[*index]) {
-        for (time, value) in &app.events {
+        for (place, (time, value)) in app.events.iter().enumerate() {
             builder.add(&app.name, *time, *value);
+            if let Some(&Detail { route, outcome, weight }) = app.details.get(place) {
+                let route = (route as usize).checked_sub(1).map_or("", |number| app.routes[number].as_str());
+                builder.describe_last(&Details { method: "", route, outcome, weight });
+            }
         }
     }
     builder.finish()
@@ -178,6 +191,21 @@ mod tests {
         let sent = apps_of(&batch_of(&apps, &part)).unwrap();
         let sent: Vec<_> = sent.iter().map(|app| (app.name.as_str(), app.events.len())).collect();
         assert_eq!(sent, [("a", 2), ("b", 1)]);
+    }
+
+    #[test]
+    fn a_part_keeps_the_optional_fields_of_its_events() {
+        let line = |app: &str, route: &str, status: u16| {
+            format!(
+                r#"{{"app_id":"{app}","timestamp":0,"response_time_ms":1,"method":"GET","route":"{route}","status":{status},"n":7}}"#
+            ) + "\n"
+        };
+        let encode =
+            |lines: &str| hourmark_readers::Layout::default().with_weights(Some("n")).encode(lines.as_bytes()).batch;
+        let kept = line("b", "/cart/7", 500) + &line("b", "", 200);
+        let apps = apps_of(&encode(&(line("a", "/x", 404) + &kept))).unwrap();
+        assert!(Batch::has_weights(&encode(&kept)));
+        assert_eq!(batch_of(&apps, &[1]), encode(&kept));
     }
 
     #[test]

@@ -1,0 +1,235 @@
+//! Bounds the routes of an app. Pure.
+//!
+//! An app has at most [`ROUTES_MAX`] routes on a UTC day and the day before it. A route with events on either day keeps its place, so a
+//! scanner cannot displace it, and places become free again after a day without events.
+//!
+//! Only the leader decides this, in log order, and its checkpoints carry the result. What it remembers is a cache of the stored rows and
+//! the open tables, so a new leader continues where the old one has stopped.
+
+use super::cells::ROUTE_NUMBER_MAX;
+use hashbrown::HashTable;
+use hourmark_model::domain::{AppId, Hour, ROUTES_MAX, Route};
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The cache is emptied when it has this many routes, which take about 8 MB.
+const CACHED_MAX: usize = 1 << 20;
+/// An entry of the cache takes as much memory as this many routes.
+const DAY_ROUTES: usize = 16;
+
+/// Returns the stored routes of an app on the UTC day that begins with an hour.
+pub type StoredRoutes<'a> = dyn Fn(&AppId, Hour) -> Vec<Route> + 'a;
+
+/// The name of a route with its hash, which is computed once for each batch.
+#[derive(Debug, Clone, Copy)]
+pub struct RouteName<'a> {
+    name: &'a str,
+    hash: u64,
+}
+
+/// Which routes have a place, for the apps and days that had events lately.
+#[derive(Debug, Default)]
+pub struct RoutePlaces {
+    days: BTreeMap<(AppId, Hour), Day>,
+    /// The number of the table that is being filled.
+    table: u64,
+    cached: usize,
+}
+
+#[derive(Debug)]
+struct Day {
+    /// The hashes of the names, ascending. A collision merely lets one more route in.
+    routes: Vec<u64>,
+    /// Saves counting again for each URL of a scanner.
+    is_full: bool,
+    /// The last table that has used it.
+    table: u64,
+}
+
+/// The routes of one app in one table, numbered from 1.
+#[derive(Debug, Clone, Default)]
+pub struct OpenRoutes {
+    index: HashTable<u32>,
+    routes: Vec<OpenRoute>,
+    bytes: usize,
+}
+
+#[derive(Debug, Clone)]
+struct OpenRoute {
+    route: Route,
+    hash: u64,
+    /// The last day on which it was found to have a place.
+    day: Hour,
+}
+
+impl<'a> RouteName<'a> {
+    /// `name` must be valid.
+    pub fn new(name: &'a str) -> RouteName<'a> {
+        RouteName { name, hash: xxh3_64(name.as_bytes()) }
+    }
+}
+
+impl RoutePlaces {
+    /// Returns whether a route has a place on this day, and gives it one if there is room.
+    pub fn admit(&mut self, app: &AppId, day: Hour, route: RouteName<'_>, stored: &StoredRoutes<'_>) -> bool {
+        if route.name == Route::OTHER {
+            return true;
+        }
+        let today = self.day(app, day, stored);
+        let Err(place) = today.routes.binary_search(&route.hash) else { return true };
+        // Only events out of order can fill a day with established routes.
+        if today.routes.len() >= ROUTES_MAX {
+            return false;
+        }
+        let day_before = Hour(day.0.checked_sub(24).unwrap_or(u32::MAX));
+        if self.day(app, day_before, stored).routes.binary_search(&route.hash).is_err() {
+            let [today, before] = [day, day_before].map(|day| &self.days[&(app.clone(), day)]);
+            let new_today = || today.routes.iter().filter(|hash| before.routes.binary_search(hash).is_err()).count();
+            let may_be_full = before.routes.len() + today.routes.len() >= ROUTES_MAX;
+            if today.is_full || (may_be_full && before.routes.len() + new_today() >= ROUTES_MAX) {
+                self.day(app, day, stored).is_full = true;
+                return false;
+            }
+        }
+        self.day(app, day, stored).routes.insert(place, route.hash);
+        self.cached += 1;
+        true
+    }
+
+    /// Notes that a new table begins.
+    pub fn begin_table(&mut self) {
+        self.table += 1;
+    }
+
+    /// Forgets the days that the current table has not used, if they take too much memory or `is_stale`. All earlier tables must be
+    /// stored.
+    pub fn trim(&mut self, is_stale: bool) {
+        if is_stale || self.cached > CACHED_MAX {
+            self.days.retain(|_, day| day.table == self.table);
+            self.cached = self.days.values().map(|day| DAY_ROUTES + day.routes.len()).sum();
+        }
+    }
+
+    fn day(&mut self, app: &AppId, day: Hour, stored: &StoredRoutes<'_>) -> &mut Day {
+        let found = self.days.entry((app.clone(), day)).or_insert_with(|| {
+            let stored = stored(app, day);
+            let names = stored.iter().map(Route::as_str).filter(|name| *name != Route::OTHER);
+            let mut routes: Vec<_> = names.map(|name| RouteName::new(name).hash).collect();
+            routes.sort_unstable();
+            self.cached += DAY_ROUTES + routes.len();
+            Day { routes, is_full: false, table: 0 }
+        });
+        found.table = self.table;
+        found
+    }
+}
+
+impl OpenRoutes {
+    /// Returns the number of a route on a day: its own if `admit` finds a place for it, otherwise that of [`Route::OTHER`].
+    #[inline]
+    pub fn number(&mut self, route: RouteName<'_>, day: Hour, admit: impl FnOnce() -> bool) -> u32 {
+        match self.find(route) {
+            Some(number) if self.routes[number as usize - 1].day == day => number,
+            // The last number is kept for the overflow.
+            _ if self.routes.len() + 1 < ROUTE_NUMBER_MAX as usize && admit() => self.insert(route, day),
+            _ => self.insert(RouteName::new(Route::OTHER), day),
+        }
+    }
+
+    /// Returns the route with this number; `None` for 0.
+    pub fn get(&self, number: u32) -> Option<&Route> {
+        Some(&self.routes[number.checked_sub(1)? as usize].route)
+    }
+
+    /// Returns an estimate of the bytes that the names take in a checkpoint, never less than half of them.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    #[inline]
+    fn find(&self, route: RouteName<'_>) -> Option<u32> {
+        self.index.find(route.hash, |number| self.routes[*number as usize - 1].route.as_str() == route.name).copied()
+    }
+
+    fn insert(&mut self, RouteName { name, hash }: RouteName<'_>, day: Hour) -> u32 {
+        if let Some(number) = self.find(RouteName { name, hash }) {
+            self.routes[number as usize - 1].day = day;
+            return number;
+        }
+        self.routes.push(OpenRoute { route: Route::new(name).expect("a checked batch has valid routes"), hash, day });
+        self.bytes += name.len() / 2 + 1;
+        let number = u32::try_from(self.routes.len()).expect("the number of routes is limited");
+        self.index.insert_unique(hash, number, |number| self.routes[*number as usize - 1].hash);
+        number
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::RefCell;
+    use std::collections::BTreeSet;
+
+    /// Admits routes, and stores the admitted ones as checkpoints would.
+    #[derive(Default)]
+    struct App {
+        places: RoutePlaces,
+        stored: RefCell<BTreeSet<(Hour, Route)>>,
+    }
+
+    impl App {
+        /// Returns how many of the routes `name0` to `name{count}` get a place.
+        fn admit(&mut self, day: u32, name: &str, count: usize) -> usize {
+            let (app, day) = (AppId::new("shop").unwrap(), Hour(24 * day));
+            let stored = |_: &AppId, day| -> Vec<_> {
+                self.stored.borrow().iter().filter(|found| found.0 == day).map(|found| found.1.clone()).collect()
+            };
+            let names = (0..count).map(|number| format!("{name}{number}"));
+            let admitted: Vec<_> =
+                names.filter(|name| self.places.admit(&app, day, RouteName::new(name), &stored)).collect();
+            self.stored.borrow_mut().extend(admitted.iter().map(|name| (day, Route::new(name).unwrap())));
+            self.stored.borrow_mut().extend((admitted.len() < count).then(|| (day, Route::other())));
+            admitted.len()
+        }
+    }
+
+    #[test]
+    fn a_scanner_displaces_no_established_route_with_or_without_a_new_leader() {
+        for has_new_leaders in [false, true] {
+            let mut app = App::default();
+            let mut admit = |day, name: &str, count| {
+                if has_new_leaders {
+                    app.places = RoutePlaces::default();
+                }
+                app.admit(day, name, count)
+            };
+            assert_eq!(admit(1, "/real", 20), 20);
+            for day in 2..6 {
+                // The scanner comes first, with new URLs and with those of the day before.
+                let scanned = admit(day, &format!("/scan-{day}-"), 2000) + admit(day, "/scan-2-", 2000);
+                assert!(scanned >= ROUTES_MAX - 20, "{scanned}");
+                assert_eq!((admit(day, "/real", 20), admit(day, "/new", 1)), (20, 0));
+            }
+            // After a day without the scanner, its places are free.
+            assert_eq!((admit(6, "/real", 20), admit(7, "/new", 500)), (20, 500));
+        }
+    }
+
+    #[test]
+    fn days_in_any_order_stay_within_the_limit() {
+        let mut app = App::default();
+        assert_eq!(app.admit(2, "/later", 2000), ROUTES_MAX);
+        assert_eq!(app.admit(1, "/earlier", 2000), ROUTES_MAX);
+        assert_eq!(app.admit(2, "/earlier", 2000), 0);
+    }
+
+    #[test]
+    fn erased_routes_free_their_places() {
+        let mut app = App::default();
+        assert_eq!(app.admit(1, "/scan", 2000), ROUTES_MAX);
+        app.stored.borrow_mut().clear();
+        app.places.begin_table();
+        app.places.trim(true);
+        assert_eq!(app.admit(1, "/real", 20), 20);
+    }
+}

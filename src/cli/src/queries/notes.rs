@@ -1,0 +1,22 @@
+//! Notes for stderr that say when a result is less exact than it looks. Pure.
+
+use super::row::Row;
+use hourmark_model::domain::{ROUTES_MAX, Route};
+
+/// Returns the note that weights have contributed to these rows, if they have.
+pub fn estimates(rows: &[Row]) -> Option<String> {
+    let received: u128 = rows.iter().map(|row| u128::from(row.sample_count.unwrap_or(row.count))).sum();
+    let note = || format!("note: these numbers are estimates from weighted samples (events received: {received})");
+    rows.iter().any(|row| row.sample_count.is_some()).then(note)
+}
+
+/// Returns the note that an app had too many routes, given the response's `overflowed`.
+pub fn overflow(overflowed: Option<bool>) -> Option<String> {
+    (overflowed == Some(true)).then(|| {
+        format!(
+            "note: an app exceeded the limit of {ROUTES_MAX} routes, so some events count in {} instead of their route; \
+             send route templates instead of URLs",
+            Route::OTHER
+        )
+    })
+}

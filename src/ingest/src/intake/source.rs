@@ -1,0 +1,116 @@
+//! The events of a request, as [`Intake::submit`](super::Intake::submit) reads them, and the sources for the bodies of HTTP requests.
+
+use super::Error;
+use crate::request::read_body;
+use bytes::Bytes;
+use hourmark_readers::{Format, Layout, Sink, without_details};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// The events of one request, in any format or protocol.
+///
+/// A source may be read more than once: a retry is read again under the time limits of the first attempt. It must give the same records
+/// and the same hash each time, on any node.
+pub trait Source: Send + Sync + 'static {
+    /// Returns the size of what [`Source::read`] parses. A large source is read off the async threads.
+    fn bytes(&self) -> usize;
+
+    /// Gives `sink` each record, and `hash` the bytes that identify the request. An error rejects the whole request.
+    fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error>;
+}
+
+/// Tells a retry from another request with the same sequence number.
+///
+/// Partitions store this hash. What a source hashes must therefore never change, or a retry across an upgrade would be rejected.
+pub struct BodyHash(Option<Xxh3Default>);
+
+/// Whether a request needs a [`BodyHash`]. Only one with a producer does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hashing {
+    Needed,
+    Skipped,
+}
+
+impl BodyHash {
+    pub(super) fn new(hashing: Hashing) -> BodyHash {
+        BodyHash((hashing == Hashing::Needed).then(Xxh3Default::new))
+    }
+
+    /// Returns whether the hash is used. If not, a source need not compute the bytes for it.
+    pub fn is_needed(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Appends bytes.
+    pub fn update(&mut self, bytes: &[u8]) {
+        if let Some(hasher) = &mut self.0 {
+            hasher.update(bytes);
+        }
+    }
+
+    /// Returns the hash, or 0 if it is not needed.
+    pub(super) fn digest(&self) -> u64 {
+        self.0.as_ref().map_or(0, Xxh3Default::digest)
+    }
+}
+
+/// A decompressed body in the native format, or a binary batch.
+pub(super) struct Native {
+    pub(super) format: Format,
+    pub(super) bytes: Bytes,
+    pub(super) weight_field: Option<String>,
+}
+
+impl Source for Native {
+    fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
+        // A batch has the same hash with and without its details. So a file that an older `hourmark send` has sent is recognized, and a
+        // client can fall back to version 1 under the same sequence number.
+        let plain = if self.format == Format::Batch && hash.is_needed() { without_details(&self.bytes) } else { None };
+        let weight_field = self.weight_field.as_deref();
+        match plain {
+            Some(plain) => {
+                hash.update(&plain);
+                read_body(&self.bytes, self.format, weight_field, sink, &mut |_| {})?;
+            }
+            None => read_body(&self.bytes, self.format, weight_field, sink, &mut |block| hash.update(block))?,
+        }
+        hash.update(self.format.hash_suffix());
+        Ok(())
+    }
+}
+
+/// A body in any other format, with one record on each line.
+#[derive(Debug)]
+pub(super) struct Converted {
+    pub(super) layout: Layout,
+    pub(super) lines: Bytes,
+}
+
+impl Source for Converted {
+    fn bytes(&self) -> usize {
+        self.lines.len()
+    }
+
+    fn read(&self, sink: &mut Sink<'_>, hash: &mut BodyHash) -> Result<(), Error> {
+        catching_panics(|| {
+            if hash.is_needed() {
+                // Since the first release, such a body is identified by the batch of its events.
+                hash.update(&self.layout.read_and_encode(&self.lines, sink));
+                hash.update(Format::Batch.hash_suffix());
+            } else {
+                self.layout.read(&self.lines, sink);
+            }
+            Ok(())
+        })
+    }
+}
+
+/// The readers are for bytes of any kind. If one panics all the same, that must cost one request and not the node.
+pub(super) fn catching_panics<T>(read: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    catch_unwind(AssertUnwindSafe(read))
+        .unwrap_or_else(|_| Err(Error::Unread("the parser failed, which is a bug in Hourmark".to_owned())))
+}

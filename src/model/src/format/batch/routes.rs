@@ -1,0 +1,71 @@
+//! Numbers for the routes of a batch.
+//!
+//! Naming a route takes several times as long as looking it up, and most requests repeat a few paths. So the first paths are remembered.
+
+use super::names::Names;
+use crate::domain::{ROUTE_BYTES_MAX, Route};
+
+/// Paths with IDs seldom repeat, so remembering more would only take memory.
+const PATHS_MAX: usize = 4096;
+
+/// Separates a method from its path. It does not occur in UTF-8.
+const SEPARATOR: u8 = 0xff;
+
+/// The distinct routes, numbered from 1 in the order in which they were added.
+#[derive(Default)]
+pub struct Routes {
+    names: Names,
+    /// Methods with their paths, as events had them.
+    paths: Names,
+    /// The number of the route for each of `paths`.
+    numbers: Vec<u32>,
+    /// Scratch memory for one of `paths`.
+    path: Vec<u8>,
+    /// Scratch memory for one of `names`.
+    name: String,
+}
+
+impl Routes {
+    /// Returns the number of a request's route, which is added if it is new; 0 if it has none.
+    #[inline]
+    pub fn number(&mut self, method: &str, path: &str) -> u32 {
+        if path.is_empty() || method.len() + path.len() > ROUTE_BYTES_MAX {
+            return self.name_and_number(method, path);
+        }
+        self.path.clear();
+        self.path.extend_from_slice(method.as_bytes());
+        self.path.push(SEPARATOR);
+        self.path.extend_from_slice(path.as_bytes());
+        if let Some(known) = self.paths.find(&self.path) {
+            return self.numbers[known as usize];
+        }
+        let number = self.name_and_number(method, path);
+        if self.numbers.len() < PATHS_MAX {
+            self.paths.number(&self.path);
+            self.numbers.push(number);
+        }
+        number
+    }
+
+    /// Returns the names, in the order of their numbers.
+    pub fn names(&self) -> Vec<&[u8]> {
+        (0u32..).take(self.names.len()).map(|place| self.names.name(place)).collect()
+    }
+
+    /// Returns the bytes of memory that are allocated.
+    pub fn memory_bytes(&self) -> usize {
+        self.names.memory_bytes() + self.paths.memory_bytes() + self.name.capacity()
+    }
+
+    /// Forgets all routes, but keeps the memory.
+    pub fn clear(&mut self) {
+        self.names.clear();
+        self.paths.clear();
+        self.numbers.clear();
+    }
+
+    fn name_and_number(&mut self, method: &str, path: &str) -> u32 {
+        Route::write_name(method, path, &mut self.name);
+        if self.name.is_empty() { 0 } else { self.names.number(self.name.as_bytes()) + 1 }
+    }
+}

@@ -1,0 +1,232 @@
+//! The request metrics: counters and histograms by minute, outcome, status and route, for `rate` and `increase`.
+//!
+//! They have no samples of their own. A range is computed from the rollups of its minutes, so nothing resets and nothing is extrapolated.
+//! A query selects them only by their exact names, so that a selector such as `{app_id="a"}` needs neither minutes nor routes.
+
+use super::series::{APP, Labels, NAME, OUTCOME, ROUTE, STATUS};
+use crate::scan::Scan;
+use crate::scan::accumulator::Reduction;
+use hourmark_model::domain::{OutcomeKind, Rollup, Route};
+use hourmark_model::format::{AppFilter, RouteFilter, SeriesRollups, Spans};
+use promql_parser::label::{MatchOp, Matcher};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The counter of an app's requests.
+pub const REQUESTS: &str = "hourmark_requests_total";
+
+/// The histogram of an app's response times.
+pub const DURATION: &str = "hourmark_request_duration_seconds";
+
+/// A request metric.
+#[derive(Debug)]
+pub struct RequestMetric {
+    /// Its name.
+    pub name: &'static str,
+    /// Its description.
+    pub help: &'static str,
+    /// The labels whose values come from events, besides the app.
+    pub labels: &'static [&'static str],
+}
+
+/// All request metrics. Of those with a given label, the first has all its values and is the cheapest to read.
+pub static REQUEST_METRICS: [RequestMetric; 4] = [
+    RequestMetric {
+        name: REQUESTS,
+        help: "Requests by outcome and status, for rate and increase.",
+        labels: &[OUTCOME, STATUS],
+    },
+    RequestMetric {
+        name: "hourmark_route_requests_total",
+        help: "Requests by route, outcome and status, for rate and increase.",
+        labels: &[OUTCOME, ROUTE, STATUS],
+    },
+    RequestMetric { name: DURATION, help: "Response times, for histogram_quantile of rate.", labels: &[] },
+    RequestMetric {
+        name: "hourmark_route_request_duration_seconds",
+        help: "Response times by route, for histogram_quantile of rate.",
+        labels: &[ROUTE],
+    },
+];
+
+/// The series of a request metric that a selector matches in each of its apps.
+#[derive(Debug, Clone)]
+pub struct Requests {
+    /// The metric.
+    pub metric: &'static RequestMetric,
+    /// `None` if no series can match.
+    routes: Option<RouteFilter>,
+    /// The outcome that a histogram is limited to.
+    outcome: Option<OutcomeKind>,
+    /// The labels that all series have, because the scan selects by them.
+    fixed: Labels,
+    /// The matchers of the metric's own labels.
+    matchers: Vec<Matcher>,
+}
+
+/// An outcome and a status. Each event of an app or route counts in the series of exactly one class.
+type Class = (Option<OutcomeKind>, Option<u16>);
+
+/// The running total of one series of a counter, with an entry for each rollup in which the series exists.
+#[derive(Debug, Default)]
+pub struct Counter(Vec<(usize, u64)>);
+
+impl RequestMetric {
+    /// Returns the metric with this name.
+    pub fn named(name: &str) -> Option<&'static RequestMetric> {
+        REQUEST_METRICS.iter().find(|metric| metric.name == name)
+    }
+
+    /// Returns whether it is a counter rather than a histogram.
+    pub fn is_counter(&self) -> bool {
+        self.labels.contains(&STATUS)
+    }
+
+    /// Returns its Prometheus type.
+    pub fn type_name(&self) -> &'static str {
+        if self.is_counter() { "counter" } else { "histogram" }
+    }
+}
+
+impl Requests {
+    /// Applies the matchers of all labels but the app.
+    pub(super) fn new(metric: &'static RequestMetric, matchers: &[Matcher]) -> Requests {
+        let equal = |label: &str| {
+            let found = matchers.iter().find(|matcher| matcher.name == label && matcher.op == MatchOp::Equal);
+            found.map(|matcher| matcher.value.as_str())
+        };
+        let mut fixed = Labels::default();
+        let mut outcome = OutcomeKind::ALL.into_iter().find(|kind| equal(OUTCOME) == Some(outcome_name(Some(*kind))));
+        outcome = outcome.filter(|_| !metric.is_counter());
+        if outcome.is_some() {
+            fixed = fixed.with(OUTCOME, outcome_name(outcome));
+        }
+        let routes = match equal(ROUTE) {
+            _ if !metric.labels.contains(&ROUTE) => Some(RouteFilter::Merged),
+            Some(name) => {
+                fixed = fixed.with(ROUTE, name);
+                Route::new(name).map(RouteFilter::One)
+            }
+            None => Some(RouteFilter::Each),
+        };
+        let is_each = routes == Some(RouteFilter::Each);
+        let varies = |name: &str| if name == ROUTE { is_each } else { metric.labels.contains(&name) };
+        let (matchers, others): (Vec<Matcher>, Vec<Matcher>) =
+            matchers.iter().cloned().partition(|matcher| varies(&matcher.name));
+        let named = fixed.clone().with(NAME, metric.name);
+        let can_match = others.iter().all(|matcher| matcher.is_match(named.get(&matcher.name)));
+        Requests { metric, routes: routes.filter(|_| can_match), outcome, fixed, matchers }
+    }
+
+    /// Returns whether any series can match.
+    pub(super) fn can_match(&self) -> bool {
+        self.routes.is_some()
+    }
+
+    /// Returns whether an app can have events without having a matching series, because of a matcher.
+    pub fn is_filtered(&self) -> bool {
+        !self.matchers.is_empty() || self.fixed != Labels::default()
+    }
+
+    /// Returns whether its scan returns each route separately.
+    pub(super) fn reads_each_route(&self) -> bool {
+        self.routes == Some(RouteFilter::Each)
+    }
+
+    /// Returns the labels that all its series have.
+    pub(super) fn fixed(&self) -> &Labels {
+        &self.fixed
+    }
+
+    /// Returns the scan that finds its series; `None` if there are none.
+    pub fn scan(&self, apps: Vec<AppFilter>, periods: Spans, keep: Reduction) -> Option<Scan> {
+        Some(Scan { apps, routes: self.routes.clone()?, outcome: self.outcome, periods, keep })
+    }
+
+    /// Returns labels with the metric's name and each of its label names. The other values mean nothing.
+    pub fn placeholder(&self) -> Labels {
+        self.metric.labels.iter().fold(self.fixed.clone().with(NAME, self.metric.name), |all, name| all.with(name, "?"))
+    }
+
+    /// Returns the labels of the matching series of an app or route that the scan has found.
+    pub fn listed(&self, found: &SeriesRollups) -> Vec<Labels> {
+        let Some(labels) = self.labels(found) else { return Vec::new() };
+        let labels = labels.with(NAME, self.metric.name);
+        if !self.metric.is_counter() {
+            return vec![labels];
+        }
+        self.counters(&found.rollups).iter().map(|(class, _)| labels.joined(class)).collect()
+    }
+
+    /// Returns the labels of an app or route that the scan has found; `None` if it does not match.
+    pub(super) fn labels(&self, found: &SeriesRollups) -> Option<Labels> {
+        let labels = self.fixed.clone().with(APP, found.app.as_str());
+        if !self.reads_each_route() {
+            return Some(labels);
+        }
+        // The scan also returns each app as a whole, without a route.
+        let route = found.route.as_ref()?.as_str();
+        self.accepts(ROUTE, route).then(|| labels.with(ROUTE, route))
+    }
+
+    /// Returns the matching series of a counter in these rollups, each with its outcome and status.
+    pub(super) fn counters(&self, rollups: &[(usize, Rollup)]) -> Vec<(Labels, Counter)> {
+        let mut counters: BTreeMap<Class, Counter> = BTreeMap::new();
+        for (index, (_, rollup)) in rollups.iter().enumerate() {
+            count_classes(rollup, |class, count| counters.entry(class).or_default().add(index, count));
+        }
+        let labeled = counters.into_iter().filter_map(|((kind, status), counter)| {
+            let outcome = outcome_name(kind);
+            let status = status.map(|status| status.to_string()).unwrap_or_default();
+            let is_match = self.accepts(OUTCOME, outcome) && self.accepts(STATUS, &status);
+            is_match.then(|| (Labels::default().with(OUTCOME, outcome).with(STATUS, &status), counter))
+        });
+        labeled.collect()
+    }
+
+    fn accepts(&self, label: &str, value: &str) -> bool {
+        self.matchers.iter().all(|matcher| matcher.name != label || matcher.is_match(value))
+    }
+}
+
+impl Counter {
+    /// Returns the count in the rollups with these indexes; `None` if the series exists in none of them.
+    pub fn increase(&self, indexes: &Range<usize>) -> Option<u64> {
+        let before = |index: usize| self.0.partition_point(|(other, _)| *other < index);
+        let total = |entries: usize| self.0[..entries].last().map_or(0, |(_, total)| *total);
+        let (start, end) = (before(indexes.start), before(indexes.end));
+        (start < end).then(|| total(end) - total(start))
+    }
+
+    fn add(&mut self, index: usize, count: u64) {
+        let total = self.0.last().map_or(0, |(_, total)| *total);
+        self.0.push((index, total.saturating_add(count)));
+    }
+}
+
+/// Calls `add` with each class that exists in a rollup, and its count.
+fn count_classes(rollup: &Rollup, mut add: impl FnMut(Class, u64)) {
+    let known = rollup.outcome_count();
+    for kind in OutcomeKind::ALL {
+        let mut without_status = rollup.count_of(kind);
+        for (outcome, count) in rollup.statuses().iter().filter(|(outcome, _)| outcome.kind() == Some(kind)) {
+            add((Some(kind), outcome.status()), *count);
+            without_status -= count;
+        }
+        // Known outcomes without a failure are zero errors. Without this series, the error rate of a healthy app would be missing.
+        if without_status > 0 || (kind == OutcomeKind::Error && known > 0) {
+            add((Some(kind), None), without_status);
+        }
+    }
+    if rollup.count() > known {
+        add((None, None), rollup.count() - known);
+    }
+}
+
+fn outcome_name(kind: Option<OutcomeKind>) -> &'static str {
+    match kind {
+        Some(OutcomeKind::Ok) => "ok",
+        Some(OutcomeKind::Error) => "error",
+        None => "unknown",
+    }
+}

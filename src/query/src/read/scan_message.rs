@@ -1,0 +1,120 @@
+//! A page of a scan as a leader sends it, with its rollups in the layout of stored rows.
+
+use crate::scan::accumulator::Accumulator;
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, Hour, Rollup, Route};
+use hourmark_model::format;
+use hourmark_model::format::{Cursor, SeriesRollups, StoredRollup};
+use serde::{Deserialize, Serialize};
+
+type EncodedRollups = Vec<(usize, Bytes)>;
+
+/// A page of a scan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct SeriesResponse {
+    /// What was wanted of it.
+    pub kept: EncodedAccumulator,
+    /// The route of each series in `kept`. Series beyond the end have none.
+    pub routes: Vec<Option<Route>>,
+    /// See [`Accumulator::route_events`].
+    pub route_events: u64,
+    /// See [`Accumulator::has_overflow`].
+    pub has_overflow: bool,
+    /// The next page begins here; `None` if there is none.
+    pub through: Option<Cursor>,
+    /// See [`SeriesPage::undivided`](format::SeriesPage::undivided).
+    pub undivided: Option<Hour>,
+}
+
+/// The same at feature levels 3 and 4.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ScanResponse {
+    /// What was wanted of it.
+    pub kept: EncodedAccumulator,
+    /// The next page begins after this name; `None` if there is none.
+    pub through: Option<AppId>,
+    /// See [`Scanned::is_undivided`](format::Scanned::is_undivided).
+    pub is_undivided: bool,
+}
+
+/// The fields of an [`Accumulator`] that both responses have.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EncodedAccumulator {
+    pub(super) apps: Vec<(AppId, EncodedRollups)>,
+    pub(super) app_count: u64,
+    pub(super) totals: EncodedRollups,
+}
+
+impl SeriesResponse {
+    /// Encodes the totals, and series until they have `bytes_max`. The page ends earlier than at `through` if others are left out.
+    pub fn encode(
+        found: Accumulator,
+        through: Option<Cursor>,
+        undivided: Option<Hour>,
+        bytes_max: usize,
+    ) -> SeriesResponse {
+        let Accumulator { series, series_count, totals, route_events, has_overflow } = found;
+        let kept = EncodedAccumulator { apps: Vec::new(), app_count: series_count, totals: encode(totals) };
+        let mut page = SeriesResponse { kept, routes: Vec::new(), route_events, has_overflow, through, undivided };
+        let mut bytes = 0;
+        for SeriesRollups { app, route, rollups } in series {
+            // No cursor stands between an app as a whole and its first route.
+            if bytes >= bytes_max
+                && let Some(((last, _), last_route)) = page.kept.apps.last().zip(page.routes.last())
+                && (last_route.is_some() || *last != app)
+            {
+                page.through = Some(Cursor { app: last.clone(), route: last_route.clone() });
+                page.kept.app_count = page.kept.apps.len() as u64;
+                break;
+            }
+            let rows = encode(rollups);
+            bytes += rows.iter().map(|(_, row)| row.len()).sum::<usize>();
+            page.kept.apps.push((app, rows));
+            page.routes.push(route);
+        }
+        page
+    }
+
+    /// Decodes the rollups.
+    pub fn decode(self) -> Result<Accumulator, format::Error> {
+        let routes = self.routes.into_iter().chain(std::iter::repeat(None));
+        let series = self.kept.apps.into_iter().zip(routes);
+        let series =
+            series.map(|((app, rows), route)| decode(rows).map(|rollups| SeriesRollups { app, route, rollups }));
+        Ok(Accumulator {
+            series: series.collect::<Result<_, _>>()?,
+            series_count: self.kept.app_count,
+            totals: decode(self.kept.totals)?,
+            route_events: self.route_events,
+            has_overflow: self.has_overflow,
+        })
+    }
+}
+
+impl From<SeriesResponse> for ScanResponse {
+    fn from(page: SeriesResponse) -> ScanResponse {
+        let through = page.through.map(|through| through.app);
+        ScanResponse { kept: page.kept, through, is_undivided: page.undivided.is_some() }
+    }
+}
+
+impl From<ScanResponse> for SeriesResponse {
+    fn from(page: ScanResponse) -> SeriesResponse {
+        SeriesResponse {
+            kept: page.kept,
+            routes: Vec::new(),
+            route_events: 0,
+            has_overflow: false,
+            through: page.through.map(Cursor::after_app),
+            undivided: page.is_undivided.then_some(Hour(0)),
+        }
+    }
+}
+
+fn encode(rollups: Vec<(usize, Rollup)>) -> EncodedRollups {
+    rollups.into_iter().map(|(place, rollup)| (place, StoredRollup { revision: 0, rollup }.encode())).collect()
+}
+
+fn decode(rows: EncodedRollups) -> Result<Vec<(usize, Rollup)>, format::Error> {
+    rows.into_iter().map(|(place, row)| Ok((place, StoredRollup::decode(&row)?.rollup))).collect()
+}

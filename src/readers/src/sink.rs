@@ -1,0 +1,173 @@
+//! Where the events of every format and protocol go. The sink applies the time limits and the retention, collects the rejections, and
+//! encodes the accepted events as batches.
+
+use crate::expired::Expired;
+use crate::ndjson::check_time;
+use crate::reason::Reason;
+use crate::rejections::Rejections;
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, TimeLimits, Weight};
+use hourmark_model::format::{Batch, BatchBuilder};
+
+/// The partition, the number of events and the batch of each partition that has events, ascending by partition.
+pub type Batches = Vec<(u16, u32, Bytes)>;
+
+/// Receives the records of one request in ascending order. They are numbered from 1, as the client would count them.
+pub struct Sink<'s> {
+    builder: &'s mut BatchBuilder,
+    limits: TimeLimits,
+    expired: Expired<'s>,
+    partition_of: &'s dyn Fn(&str) -> u16,
+    keeps_details: bool,
+    has_dropped_weights: bool,
+    /// The result of [`Sink::push_batch`].
+    split: Batches,
+    pub(crate) rejections: Rejections,
+}
+
+impl<'s> Sink<'s> {
+    /// Accepts events that are within `limits` and have not `expired`. Clears `builder`, and uses its memory.
+    pub fn new(
+        builder: &'s mut BatchBuilder,
+        limits: TimeLimits,
+        expired: Expired<'s>,
+        partition_of: &'s dyn Fn(&str) -> u16,
+    ) -> Sink<'s> {
+        builder.clear();
+        Sink {
+            builder,
+            // A batch cannot hold later times.
+            limits: TimeLimits { latest: limits.latest.min(EventTime(EventTime::end().0 - 1)), ..limits },
+            expired,
+            partition_of,
+            keeps_details: true,
+            has_dropped_weights: false,
+            split: Vec::new(),
+            rejections: Rejections::default(),
+        }
+    }
+
+    /// Accepts events of any time, into a single batch.
+    pub fn unlimited(builder: &'s mut BatchBuilder) -> Sink<'s> {
+        Sink::new(builder, TimeLimits::NONE, Expired::default(), &|_| 0)
+    }
+
+    /// Drops the routes, outcomes and weights of all events, including those that follow.
+    pub fn drop_details(&mut self) {
+        self.keeps_details = false;
+        self.builder.drop_details();
+    }
+
+    /// Returns whether an event has lost its weight since [`Sink::drop_details`]. Its count would be wrong.
+    pub fn has_dropped_weights(&self) -> bool {
+        self.has_dropped_weights
+    }
+
+    /// Accepts the event of a record, or rejects the record. The event may have any values.
+    #[inline]
+    pub fn push(&mut self, record: u64, event: &Event<'_>) {
+        let Event { app_id, time, response_time, details } = *event;
+        if response_time > ResponseTime::MAX {
+            return self.reject(record, Reason::ResponseTimeOutOfRange, app_id);
+        }
+        if !self.push_known(app_id.as_bytes(), time, response_time) {
+            let checked = AppId::check(app_id).map_err(|_| Reason::BadAppId);
+            if let Err(reason) = checked.and_then(|()| self.check(app_id.as_bytes(), time)) {
+                return self.reject(record, reason, app_id);
+            }
+            self.builder.add(app_id, time, response_time);
+        }
+        self.rejections.warn_if_implausible(app_id, response_time);
+        self.describe_last(&details);
+    }
+
+    /// Rejects a record that is not an event. `app` is empty if it is unknown.
+    #[cold]
+    pub fn reject(&mut self, record: u64, reason: Reason, app: &str) {
+        self.rejections.add(record, reason, app);
+    }
+
+    /// Accepts or rejects the events of an encoded batch, numbered by their position in it. The request must have no other events.
+    ///
+    /// The columns are copied without looking up the app of each event, which is what makes batches the fastest format.
+    pub fn push_batch(&mut self, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return;
+        }
+        let Ok(mut batch) = Batch::decode(bytes) else { return self.reject(1, Reason::InvalidBatch, "") };
+        if !self.keeps_details {
+            self.has_dropped_weights = Batch::has_weights(bytes);
+            batch.drop_details();
+        }
+        if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
+            self.split = batch.split_by(self.partition_of, |_, _| true);
+            return;
+        }
+        let mut record = 0;
+        batch.for_each_app(|app, events| {
+            for (time, _) in events {
+                record += 1;
+                if let Err(reason) = self.check(app.as_bytes(), *time) {
+                    self.reject(record, reason, app);
+                }
+            }
+        });
+        self.split = batch.split_by(self.partition_of, |app, time| self.check(app.as_bytes(), time).is_ok());
+    }
+
+    /// Encodes the accepted events, and leaves the builder empty.
+    pub fn finish(self) -> (Batches, Rejections) {
+        if self.builder.is_empty() {
+            return (self.split, self.rejections);
+        }
+        assert!(self.split.is_empty(), "a request with a batch must have no other events");
+        (self.builder.finish_by(self.partition_of), self.rejections)
+    }
+
+    /// The event times that are accepted.
+    pub(crate) fn limits(&self) -> TimeLimits {
+        self.limits
+    }
+
+    /// Accepts an event whose app is that of an earlier event, and so needs no check. Returns false, and does nothing, if the event
+    /// needs [`Sink::push`].
+    #[inline(always)]
+    pub(crate) fn push_known(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
+        self.check(app, time).is_ok() && self.builder.add_known(app, time, response_time)
+    }
+
+    /// Sets the optional fields of the event that was just accepted.
+    #[inline]
+    pub(crate) fn describe_last(&mut self, details: &Details<'_>) {
+        let has_weight = details.weight != Weight::ONE;
+        if !self.keeps_details {
+            self.has_dropped_weights |= has_weight;
+        } else if has_weight || !details.route.is_empty() || details.outcome != Outcome::UNKNOWN {
+            self.builder.describe_last(details);
+        }
+    }
+
+    /// Forgets all events and rejections.
+    pub(crate) fn clear(&mut self) {
+        self.builder.clear();
+        self.has_dropped_weights = false;
+        self.rejections = Rejections::default();
+    }
+
+    #[inline(always)]
+    fn check(&self, app: &[u8], time: EventTime) -> Result<(), Reason> {
+        check_time(&self.limits, time.0)?;
+        if self.expired.contains(app, time) { Err(Reason::Expired) } else { Ok(()) }
+    }
+}
+
+/// Encodes the events of a batch again without their optional fields, as versions without these fields would. Returns `None` for a batch
+/// that has no details or is invalid.
+pub fn without_details(batch: &[u8]) -> Option<Bytes> {
+    if !Batch::has_details(batch) {
+        return None;
+    }
+    let mut batch = Batch::decode(batch).ok()?;
+    batch.drop_details();
+    batch.split_by(|_| 0, |_, _| true).pop().map(|(_, _, bytes)| bytes)
+}

@@ -1,0 +1,72 @@
+//! Routes, outcomes and weights in each kind of body, also during a rolling upgrade.
+
+use super::*;
+use hourmark_readers::{Layout, without_details};
+use std::sync::atomic::Ordering;
+
+const LINE: &str =
+    r#"{"app_id":"a","timestamp":1795346103,"response_time_ms":1,"method":"GET","route":"/cart/7","status":503,"n":4}"#;
+const TABLE: &str = "app,time,took_ms,method,route,status,n\na,1795346103,1,GET,/cart/7,503,4\n";
+const BATCH: &str = "application/vnd.hourmark.batch.v2";
+
+fn batch(lines: &str, weight_field: Option<&str>) -> Bytes {
+    Layout::default().with_weights(weight_field).encode(lines.as_bytes()).batch
+}
+
+/// The path, the media type and the body of the same event in each format.
+fn requests(weight_field: Option<&str>) -> [(String, &'static str, Bytes); 4] {
+    let path = weight_field.map_or("/v1/events".to_owned(), |field| format!("/v1/events?weight_field={field}"));
+    [
+        (path.clone(), LINES, LINE.into()),
+        (path.clone(), "application/json", format!("[{LINE}]").into()),
+        (path, "text/csv", TABLE.into()),
+        ("/v1/events".to_owned(), BATCH, batch(LINE, weight_field)),
+    ]
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_format_has_routes_and_outcomes_and_weights_on_request() {
+    for (weight_field, weight) in [(None, 1), (Some("n"), 4)] {
+        let site = Site::new();
+        for (path, media_type, body) in requests(weight_field) {
+            assert_eq!(counts(&site.post_to(&path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
+        }
+        assert_eq!(site.log.details(), vec![("GET /cart/{id}".to_owned(), Some(503), weight); 4]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn during_an_upgrade_details_are_dropped_and_weights_are_rejected() {
+    let site = Site::new();
+    site.log.is_upgrading.store(true, Ordering::Relaxed);
+    for (path, media_type, body) in requests(Some("n")) {
+        let seen = site.post_to(&path, &[("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")], body).await;
+        assert_eq!(seen.refusal(), (415, "unsupported_media_type".to_owned()));
+        assert!(seen.json()["detail"].as_str().unwrap().contains("feature level 5"), "{seen:?}");
+    }
+    assert_eq!(site.log.appends(), 0);
+    for (path, media_type, body) in requests(None) {
+        assert_eq!(counts(&site.post_to(&path, &[("Content-Type", media_type)], body).await), (200, [1, 0, 0]));
+    }
+    assert!(site.log.details().is_empty());
+}
+
+/// Older versions identify a table by its batch without details, and `hourmark send` has sent that batch.
+#[tokio::test(start_paused = true)]
+async fn a_request_is_a_duplicate_of_the_batch_that_older_versions_made_of_it() {
+    let site = Site::new();
+    let headers = |media_type| [("Content-Type", media_type), (PRODUCER, "p"), (SEQUENCE, "1")];
+    let old = without_details(&batch(LINE, None)).unwrap();
+    assert_eq!(counts(&site.post(&headers("application/vnd.hourmark.batch"), old).await), (200, [1, 0, 0]));
+    assert_eq!(counts(&site.post(&headers(BATCH), batch(LINE, None)).await), (200, [0, 1, 0]));
+    assert_eq!(counts(&site.post(&headers("text/csv"), TABLE).await), (200, [0, 1, 0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_with_weights_has_a_lower_limit_and_is_told_to_split() {
+    // Long names that all differ reach the limit with few events.
+    let lines: String = (0..4500).map(|app| LINE.replace("\"a\"", &format!("\"{app:0250}\"")) + "\n").collect();
+    let seen = Site::new().post(&[("Content-Type", BATCH)], batch(&lines, Some("n"))).await;
+    assert_eq!(seen.refusal(), (413, "too_large".to_owned()));
+    assert!(seen.json()["detail"].as_str().unwrap().contains("with weights: split"), "{seen:?}");
+}

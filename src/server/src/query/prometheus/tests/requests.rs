@@ -1,0 +1,163 @@
+//! The request metrics: `rate` and `increase` by minute, outcome, status and route.
+
+use super::{HOUR, check, post, short};
+use crate::http::testing::ask;
+use crate::query::tests::Router as _;
+use hourmark_model::domain::{Details, Event, EventTime, Hour, NS_PER_MS, Outcome, ResponseTime, Route, Weight};
+use hourmark_query::testing::Fake;
+use serde_json::{Value, json};
+
+const TOTAL: &str = "sum(increase(hourmark_requests_total[5m]))";
+
+fn record(fake: &Fake, app_id: &str, minute: u64, route: &str, status: Option<u64>, ms: u64) {
+    let details = Details { route, outcome: Outcome::new(status, None), ..Details::default() };
+    let time = EventTime(minute * 60_000);
+    fake.record_event(&Event { app_id, time, response_time: ResponseTime(ms * NS_PER_MS), details });
+}
+
+/// It is 10:30:20 on the first day. `a` has failures, `b` has none, and `c` has no outcomes.
+fn fake() -> Fake {
+    let mut fake = Fake::new(3);
+    fake.now = EventTime((10 * HOUR + 1820) * 1000);
+    fake.minutes_from = Some(Hour(0));
+    fake.stored_rows_max = 1;
+    record(&fake, "a", 550, "/old", Some(200), 900);
+    record(&fake, "a", 624, "/cart", Some(200), 900);
+    record(&fake, "a", 625, "/cart", Some(200), 100);
+    record(&fake, "a", 627, "/cart", Some(404), 300);
+    record(&fake, "a", 629, "/pay", Some(500), 10);
+    record(&fake, "a", 629, "", Some(200), 200);
+    record(&fake, "a", 630, "/cart", Some(503), 900);
+    record(&fake, "b", 628, "/cart", Some(200), 500);
+    record(&fake, "c", 628, "", None, 700);
+    fake
+}
+
+async fn with_warning(fake: &Fake, path: &str, query: &str) -> (String, String) {
+    let seen = post(fake, path, query).await;
+    (short(&seen), seen.json()["warnings"][0].as_str().unwrap_or_default().to_owned())
+}
+
+#[tokio::test]
+async fn counters_count_each_event_once_by_outcome_status_and_route() {
+    let error_rate = r#"sum by (app_id) (increase(hourmark_requests_total{outcome="error"}[5m]))
+                        / sum by (app_id) (increase(hourmark_requests_total[5m]))"#;
+    let cases = [
+        (
+            "increase(hourmark_requests_total[5m])",
+            "a/error=0 a/error/500=1 a/ok/200=2 a/ok/404=1 b/error=0 b/ok/200=1 c/unknown=1",
+        ),
+        (error_rate, "a=0.25 b=0"),
+        (r#"sum by (status) (increase(hourmark_requests_total{status=~"[24].."}[5m]))"#, "200=3 404=1"),
+        (r#"sum(increase(hourmark_requests_total{app_id!="b"}[5m]))"#, "=5"),
+        ("sum by (route) (increase(hourmark_route_requests_total[5m]))", "/cart=3 /pay=1"),
+        (r#"sum by (route) (increase(hourmark_route_requests_total{route="/cart"}[5m]))"#, "/cart=3"),
+        (r#"sum by (app_id) (increase(hourmark_route_requests_total{route!="/cart"}[1d]))"#, "a=2"),
+        (r#"increase(hourmark_route_requests_total{route=""}[5m])"#, ""),
+        (r#"increase(hourmark_requests_total{route="/cart"}[5m])"#, ""),
+        (r#"absent_over_time(hourmark_requests_total{app_id="b"}[1m])"#, "b=1"),
+        (r#"count({app_id="c", __name__=~".*(total|responses)"})"#, "=1"),
+    ];
+    check(&fake(), "query", &cases).await;
+}
+
+#[tokio::test]
+async fn histograms_merge_apps_and_routes() {
+    let cases = [
+        ("histogram_quantile(1, sum by (app_id) (rate(hourmark_request_duration_seconds[5m])))", "a=0.3 b=0.5 c=0.7"),
+        (r#"histogram_avg(rate(hourmark_request_duration_seconds{outcome="ok"}[5m]))"#, "a/ok=0.2 b/ok=0.5"),
+        (r#"histogram_avg(sum(rate(hourmark_request_duration_seconds{outcome="error"}[5m])))"#, "=0.01"),
+        ("histogram_count(sum(rate(hourmark_request_duration_seconds[5m])))", "=0.02"),
+        ("histogram_avg(sum by (route) (rate(hourmark_route_request_duration_seconds[5m])))", "/cart=0.3 /pay=0.01"),
+        ("histogram_count(sum by (app_id) (increase(hourmark_route_request_duration_seconds[5m])))", "a=3 b=1"),
+        (r#"histogram_avg(rate(hourmark_route_request_duration_seconds{route="/pay"}[5m]))"#, "a//pay=0.01"),
+    ];
+    check(&fake(), "query", &cases).await;
+}
+
+#[tokio::test]
+async fn a_rate_does_not_dip_in_the_running_minute() {
+    let fake = fake();
+    (600..=630).for_each(|minute| (0..15).for_each(|_| record(&fake, "steady", minute, "", None, 1)));
+    let rate = |range| format!(r#"sum(rate(hourmark_requests_total{{app_id="steady"}}{range}))"#);
+    for range in ["[1m]", "[1m15s]", "[5m]", "[5m] offset -3m"] {
+        assert_eq!(with_warning(&fake, "query", &rate(range)).await, ("=0.25".to_owned(), String::new()), "{range}");
+    }
+    check(&fake, "query", &[(&rate("[5m] offset -5m"), "")]).await;
+    let overlapping = [(r#"sum(increase(hourmark_requests_total{app_id="a"}[3m]))"#, "=1,2,2,2,1,3")];
+    check(&fake, "query_range?start=37500&end=37800&step=60", &overlapping).await;
+}
+
+#[tokio::test]
+async fn ranges_use_hours_where_minutes_are_missing_and_say_so() {
+    let mut fake = fake();
+    assert_eq!(with_warning(&fake, "query?time=34200", TOTAL).await, (String::new(), String::new()));
+    // This event has no minute, which only the scan finds out.
+    fake.record("old", 9, 1);
+    let (result, warning) = with_warning(&fake, "query?time=34200", TOTAL).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=2", true));
+    // 09:00 to 10:30.
+    check(&fake, "query", &[("sum(increase(hourmark_requests_total[1h]))", "=9"), (TOTAL, "=6")]).await;
+    check(
+        &fake,
+        "query",
+        &[("histogram_count(sum(rate(hourmark_request_duration_seconds[1h]))) == bool 9 / 5400", "=1")],
+    )
+    .await;
+    fake.minutes_from = None;
+    let (result, warning) = with_warning(&fake, "query", TOTAL).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=2", true));
+}
+
+#[tokio::test]
+async fn weights_and_too_many_routes_cause_warnings() {
+    let fake = fake();
+    let details = Details { weight: Weight(4.try_into().unwrap()), ..Details::default() };
+    let time = EventTime(628 * 60_000);
+    fake.record_event(&Event { app_id: "sampled", time, response_time: ResponseTime(1), details });
+    record(&fake, "wide", 628, Route::OTHER, None, 1);
+    for (query, expected) in [
+        (TOTAL, "estimates"),
+        ("histogram_avg(sum(rate(hourmark_request_duration_seconds[5m])))", "estimates"),
+        (r#"rate(hourmark_route_requests_total{app_id="wide",route="/lost"}[5m])"#, "too many routes"),
+        (r#"rate(hourmark_requests_total{app_id="wide"}[5m])"#, ""),
+    ] {
+        let (_, warning) = with_warning(&fake, "query", query).await;
+        assert!(warning.contains(expected) && warning.is_empty() == expected.is_empty(), "{query}: {warning}");
+    }
+}
+
+#[tokio::test]
+async fn a_long_chart_uses_hours() {
+    let mut fake = fake();
+    fake.now = EventTime(30 * 24 * HOUR * 1000);
+    let (result, warning) = with_warning(&fake, "query_range?start=0&end=2592000&step=30m", TOTAL).await;
+    assert_eq!((result.as_str(), warning.contains("whole hours")), ("=1,1,8,8", true));
+    let days = with_warning(&fake, "query_range?start=0&end=2592000&step=1d", &TOTAL.replace("5m", "3d")).await;
+    assert_eq!(days, ("=9,9,9".to_owned(), String::new()));
+}
+
+#[tokio::test]
+async fn lists_have_routes_outcomes_and_statuses() {
+    let router = fake().router();
+    let list = async |path: &str| -> Value {
+        ask(&router, &format!("/api/v1/{}", path.replace('"', "%22"))).await.json()["data"].clone()
+    };
+    for (path, data) in [
+        ("label/route/values", json!(["/cart", "/old", "/pay"])),
+        ("label/route/values?start=36000", json!(["/cart", "/pay"])),
+        (r#"label/route/values?match[]=hourmark_route_requests_total{app_id=~".*b"}"#, json!(["/cart"])),
+        ("label/route/values?match[]=hourmark_requests_total", json!([])),
+        ("label/status/values", json!(["200", "404", "500", "503"])),
+        ("label/outcome/values", json!(["error", "ok", "unknown"])),
+        (r#"label/app_id/values?match[]={route="/pay"}"#, json!(["a"])),
+        ("labels?match[]=hourmark_route_request_duration_seconds", json!(["__name__", "app_id", "route"])),
+        (
+            r#"series?match[]=hourmark_requests_total{status="404"}"#,
+            json!([{"__name__": "hourmark_requests_total", "app_id": "a", "outcome": "ok", "status": "404"}]),
+        ),
+    ] {
+        assert_eq!(list(path).await, data, "{path}");
+    }
+    assert_eq!(list("metadata").await["hourmark_requests_total"][0]["type"], "counter");
+}

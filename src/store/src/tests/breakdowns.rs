@@ -1,0 +1,242 @@
+//! Routes and minutes: through erasures, expiry, flushes, crashes and snapshots, scans agree with a list of all events.
+
+use super::disk::Crash;
+use super::world::{Log, PARTITION, Replica, SKETCH, app, events};
+use crate::dedup::Limits;
+use crate::rows::keys;
+use crate::rows::series::{Bucket, Series};
+use cluster_base::{Payload, StateMachine};
+use hourmark_model::domain::{AppId, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
+use hourmark_model::format::{
+    AppFilter, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, RouteFilter, SeriesSelection,
+    Spans,
+};
+use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// Two hours before a UTC day ends, so that hours 0 to 5 lie on two days.
+const FIRST_HOUR: u32 = 490_006;
+const NO_LIMITS: MinuteLimits = MinuteLimits { first_hour: Hour(0), bytes_max: u64::MAX };
+
+/// The numbers of an app and of a route (0 for none), minutes since [`FIRST_HOUR`], and a value.
+type Event = (u8, u8, u32, u64);
+
+fn hour(number: u32) -> Hour {
+    Hour(FIRST_HOUR + number)
+}
+
+fn minute(number: u32) -> Minute {
+    Minute(Minute::of(hour(0)).0 + number)
+}
+
+fn name(number: u8) -> AppId {
+    app(&format!("app {number}"))
+}
+
+fn route(number: u8) -> Option<Route> {
+    Route::new(["", "GET /a", "GET /b", Route::OTHER][usize::from(number)])
+}
+
+fn record(rollup: &mut Rollup, value: u64) {
+    let outcome = Outcome::new([None, Some(200), Some(200), Some(500)][value as usize % 4], None);
+    rollup.record_with(outcome, [ResponseTime(value)].into_iter(), 0, &SKETCH);
+}
+
+struct World {
+    log: Log,
+    replicas: [Replica; 2],
+    events: Vec<Event>,
+}
+
+impl World {
+    fn new() -> World {
+        World { log: Log::default(), replicas: [(); 2].map(|()| Replica::new(&Limits::default())), events: Vec::new() }
+    }
+
+    /// Applies an erasure, if there is one, and then events, in one checkpoint.
+    fn checkpoint(&mut self, erased: Option<Selection>, added: &[Event], limits: MinuteLimits) {
+        let sequence = self.log.entries.len() as u64;
+        if let Some(selection) = erased {
+            self.events.retain(|event| !selection.contains(name(event.0).as_str(), minute(event.2).hour()));
+            let envelope = Envelope { edge: 2, edge_sequence: sequence, stamp_ms: 1, identities: vec![None] };
+            let entry = Entry::Command(CommandEntry { envelope, command: Command::Erase(selection) });
+            self.log.push(Payload::Data(entry.encode()));
+        }
+        // Replicas only count the events of an entry.
+        self.log.push_events(&events(1, sequence, 1, &[(None, vec![(0, 0, 0); added.len()])]));
+        self.log.feed(&self.replicas[0]);
+        let through = self.log.entries.len() as u64 - 1;
+        let mut checkpoint = self.log.fold(&self.replicas[0], self.log.model.consumed, through, &BTreeSet::new());
+        let mut hours: BTreeMap<_, (Rollup, BTreeMap<_, Rollup>)> = BTreeMap::new();
+        for (app, route, at, value) in added {
+            let (delta, cells) = hours.entry((name(*app), minute(*at).hour())).or_default();
+            record(delta, *value);
+            record(cells.entry((*route, minute(*at).place())).or_default(), *value);
+        }
+        let cell = |((number, minute), rollup)| Cell { route: route(number), minute: Some(minute), rollup };
+        let hours = hours
+            .into_iter()
+            .map(|((app, hour), (delta, cells))| ((app, hour, delta), cells.into_iter().map(cell).collect()));
+        let cells;
+        (checkpoint.deltas, cells) = hours.unzip();
+        self.log.push(Payload::Data(Entry::encode_checkpoint(
+            &checkpoint,
+            Some(&Breakdowns { limits: Some(limits), cells }),
+        )));
+        self.log.model.consumed = Some(through);
+        self.events.extend(added);
+        self.replicas.iter().for_each(|replica| self.log.feed(replica));
+    }
+
+    async fn settle(&self) {
+        self.replicas[1].state.flush().await.unwrap();
+        self.replicas[1].state.sweep().await.unwrap();
+    }
+
+    /// Compares a scan with the events. It is either complete, or reports an hour whose minutes have expired.
+    fn compare(&self, replica: &Replica, routes: &RouteFilter, periods: &[Range<u32>], reads_max: usize) {
+        let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
+        let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
+        let mut selection = SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
+        let (mut expected, mut undivided, mut has_overflow) = (BTreeMap::<_, Rollup>::new(), None, false);
+        for (app, number, at, value) in &self.events {
+            let (own, hour) = (route(*number), minute(*at).hour());
+            has_overflow |= *routes != RouteFilter::Merged && *number == 3 && selection.periods.has_hour(hour);
+            let names = match routes {
+                RouteFilter::One(wanted) if own.as_ref() != Some(wanted) => continue,
+                RouteFilter::Each if own.is_some() => vec![None, own],
+                _ => vec![None],
+            };
+            if hour < replica.state.minutes_from() && selection.periods.cut(hour) {
+                undivided = undivided.max(Some(hour));
+            }
+            for (place, _) in periods.iter().enumerate().filter(|(_, period)| period.contains(at)) {
+                names
+                    .iter()
+                    .for_each(|own| record(expected.entry((name(*app), own.clone(), place)).or_default(), *value));
+            }
+        }
+        let (mut found, mut flags) = (Vec::new(), (None, false));
+        loop {
+            let page = replica.state.reader().series(&selection).unwrap().page;
+            flags = (flags.0.max(page.undivided), flags.1 || page.has_overflow);
+            for series in page.series {
+                let key = |place| (series.app.clone(), series.route.clone(), place);
+                found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
+            }
+            let Some(through) = page.through else { break };
+            selection.after = Some(through);
+        }
+        assert_eq!(flags, (undivided, has_overflow), "{routes:?} {periods:?}");
+        if undivided.is_none() {
+            assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{routes:?} {periods:?}");
+        }
+    }
+
+    /// The series in the row store of the second replica.
+    fn stored_series(&self) -> BTreeSet<Series> {
+        let rows = self.replicas[1].state.shared.rows.scan(&[], &keys::partition_end(PARTITION), usize::MAX).unwrap();
+        rows.iter().filter_map(|(key, _)| Some(Series::split(keys::split(key)?.1)?.0)).collect()
+    }
+}
+
+/// Sparse events, and dense ones that make sketches.
+fn some_events() -> impl Strategy<Value = Vec<Event>> {
+    let dense = (0u8..2, 0u8..4, 0u32..360)
+        .prop_map(|(app, route, at)| (0..90).map(|value| (app, route, at, value * 999)).collect());
+    prop_oneof![3 => prop::collection::vec((0u8..2, 0u8..4, 0u32..360, 0u64..1000), 1..120), 1 => dense]
+}
+
+fn some_erasure() -> impl Strategy<Value = Option<Selection>> {
+    let erasure = (0u8..3, 0u32..6, 1u32..4).prop_map(|(app, from, length)| match app {
+        2 => Selection::Prefix("app".to_owned(), hour(from)..hour(from + length)),
+        _ => Selection::Named([(name(app), vec![hour(from)..hour(from + length)])].into()),
+    });
+    prop::option::of(erasure)
+}
+
+fn some_limits() -> impl Strategy<Value = MinuteLimits> {
+    prop_oneof![
+        6 => Just(NO_LIMITS),
+        1 => (0u32..4).prop_map(|first| MinuteLimits { first_hour: hour(first), ..NO_LIMITS }),
+        1 => (5000u64..40_000).prop_map(|bytes_max| MinuteLimits { bytes_max, ..NO_LIMITS }),
+    ]
+}
+
+async fn agrees_with_the_events(steps: Vec<(Option<Selection>, Vec<Event>, MinuteLimits, u8)>) {
+    let mut world = World::new();
+    for (erased, added, limits, then) in steps {
+        let (snapshot, digest) = (world.replicas[1].state.snapshot().await.unwrap(), world.replicas[1].state.digest());
+        let snapshot = (then == 0).then_some(snapshot);
+        world.checkpoint(erased, &added, limits);
+        let minutes = world.replicas[0].state.minutes();
+        assert!(minutes.bytes <= limits.bytes_max || minutes.hours <= 2);
+        assert!(minutes.first.is_none_or(|first| first >= limits.first_hour));
+        match then {
+            0 | 1 => world.settle().await,
+            2 | 3 => world.replicas[1].state.flush().await.unwrap(),
+            4 => world.replicas[0].install_from(&world.replicas[1]).await,
+            _ => {
+                world.replicas[1].state.sweep().await.unwrap();
+                world.replicas[1].restart(Crash::PowerCut);
+            }
+        }
+        if let Some(earlier) = snapshot {
+            let other = Replica::new(&Limits::default());
+            other.state.install(earlier.durable, earlier.chunks).await.unwrap();
+            assert_eq!(other.state.digest(), digest);
+        }
+        for replica in &world.replicas {
+            world.log.feed(replica);
+            assert_eq!(replica.state.verify().await.unwrap(), world.replicas[0].state.digest());
+            for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(route(1).unwrap())] {
+                world.compare(replica, &routes, &[0..120, 60..360], 4096);
+                world.compare(replica, &routes, &[17..200, 190..301], 3);
+                world.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
+            }
+            let listed = replica.state.reader().routes(&name(0), hour(2)).unwrap();
+            let of_day = world.events.iter().filter(|event| event.0 == 0 && event.2 >= 120);
+            assert_eq!(BTreeSet::from_iter(listed), of_day.filter_map(|event| route(event.1)).collect());
+        }
+    }
+    world.checkpoint(Some(Selection::Prefix(String::new(), Hour(0)..Hour(u32::MAX))), &[], NO_LIMITS);
+    world.settle().await;
+    assert_eq!((world.stored_series(), world.replicas[1].state.minutes().bytes), (BTreeSet::new(), 0));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+    #[test]
+    fn scans_of_routes_and_minutes_agree_with_the_events(
+        steps in prop::collection::vec((some_erasure(), some_events(), some_limits(), 0u8..7), 1..9),
+    ) {
+        tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(agrees_with_the_events(steps));
+    }
+}
+
+#[tokio::test]
+async fn expired_minutes_leave_the_store_without_a_scrub_and_late_events_do_not_bring_them_back() {
+    let mut world = World::new();
+    let all: Vec<Event> = (0..180).map(|at| (0, 1, at, 5)).collect();
+    world.checkpoint(None, &all, NO_LIMITS);
+    world.settle().await;
+    // A leader whose clock is far ahead, and then one whose clock is right.
+    world.checkpoint(None, &[], MinuteLimits { first_hour: hour(9000), ..NO_LIMITS });
+    world.checkpoint(None, &[(0, 1, 7, 5), (0, 1, 187, 5)], NO_LIMITS);
+    assert!(!world.replicas[1].state.is_swept(0));
+    world.settle().await;
+    let buckets: BTreeSet<_> = world.stored_series().iter().filter_map(Series::bucket).collect();
+    assert_eq!(buckets, [Bucket::Day(hour(0).day()), Bucket::Day(hour(2)), Bucket::Minutes(hour(3))].into());
+    assert!(world.replicas[1].state.is_swept(0));
+    assert!(!crate::delete::remains::begin_scrub(&*world.replicas[1].state.shared.rows).unwrap());
+    world.compare(&world.replicas[1], &RouteFilter::Each, &[0..180, 185..190], 4096);
+}
+
+#[test]
+fn the_disk_budget_leaves_the_newest_two_hours() {
+    let mut world = World::new();
+    world.checkpoint(None, &[0, 60, 120, 180].map(|at| (0, 1, at, 5)), MinuteLimits { bytes_max: 1, ..NO_LIMITS });
+    assert_eq!(world.replicas[0].state.minutes_from(), hour(2));
+    world.compare(&world.replicas[0], &RouteFilter::Each, &[120..181, 180..185], 4096);
+}
