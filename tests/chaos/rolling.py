@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Updates three nodes of release 0.1.0 one by one under load, and tries the way back.
+"""Upgrades three nodes of an earlier release one by one under load, and tries to downgrade one.
 
-    HOURMARK_BINARY=NEW tests/chaos/rolling.py OLD
+    HOURMARK_BINARY=NEW tests/chaos/rolling.py OLD [--seconds 4] [--producers 3]
 
-Every acked event must count once, no write may wait longer than an election, nothing may be erased while an old node is a member, and
-afterwards the old build must neither start on its directory nor join.
+Every acknowledged event must count once, no write may wait longer than an election, and every node of the mixed cluster must serve
+queries. Nothing may be erased while a node of 0.1.0 is a member. All events have a route and a status, which must count once all nodes
+are upgraded. Afterwards, the old build must neither start on its directory nor join.
 """
+import argparse
 import concurrent.futures
 import itertools
 import json
@@ -22,38 +24,95 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance
 import harness
 
 APPS = [f"app-{number}" for number in range(50)]
-LOAD_SECONDS = 4
 WAIT_MAX = 3.5  # 0.1.0 waits three seconds for a leader that is gone.
+HOURS = 100  # The load covers this many hours, up to now.
 
 
-def produce(urls: list[str], name: str, stopped: threading.Event) -> list[float]:
-    """Sends an event of each app, again and again. Returns how long each request took until it was acked."""
-    waits: list[float] = []
+def body(apps: list[str], stamp: int, has_failed: bool) -> bytes:
+    fields = {"route": "/fail", "status": 500} if has_failed else {"route": "/cart/7", "status": 200}
+    return "\n".join(json.dumps({"app_id": app, "timestamp": stamp, "response_time_ms": 1, **fields}) for app in apps).encode()
+
+
+def post(url: str, events: bytes, name: str, sequence: int) -> dict:
+    headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": name, "Hourmark-Sequence": str(sequence)}
+    with urllib.request.urlopen(urllib.request.Request(url + "/v1/events", events, headers), timeout=15) as response:
+        return json.load(response)
+
+
+def produce(urls: list[str], name: str, stopped: threading.Event, waits: list[float]) -> None:
+    """Sends an event of each app, again and again. Appends to `waits` how long each request took until it was acknowledged."""
     hosts = itertools.cycle(urls)
     while not stopped.is_set():
-        stamp, begun = int(time.time() * 1000) - len(waits) % 100 * 3_600_000, time.monotonic()
-        body = "\n".join(json.dumps({"app_id": app, "timestamp": stamp, "response_time_ms": 1}) for app in APPS).encode()
-        headers = {"Content-Type": "application/x-ndjson", "Hourmark-Producer": name, "Hourmark-Sequence": str(len(waits))}
+        stamp, begun = int(time.time() * 1000) - len(waits) % HOURS * 3_600_000, time.monotonic()
+        events = body(APPS, stamp, len(waits) % 7 == 0)
         while True:
             try:
-                urllib.request.urlopen(urllib.request.Request(next(hosts) + "/v1/events", body, headers), timeout=15).close()
+                post(next(hosts), events, name, len(waits))
                 break
             except OSError:
                 if time.monotonic() > begun + 30:
                     raise
         waits.append(time.monotonic() - begun)
-    return waits
+
+
+def acknowledged(waits: list[list[float]]) -> int:
+    return sum(map(len, waits))
+
+
+def check_queries(cluster: harness.Cluster, waits: list[list[float]], has_rankings: bool) -> None:
+    """Checks that each node's results have all acknowledged events, and at most one more request of each producer."""
+    counts = {f"/v1/apps/{app}/summary": lambda result: [result["count"]] for app in APPS[:9]}
+    if has_rankings:
+        # The relative range begins within an hour, where an upgraded node must not ask an old one for minutes.
+        counts["/v1/top?last=5d&prefix=app-&limit=100"] = lambda result: [app["count"] for app in result["apps"]]
+        counts[f"/v1/series?last=5d&app_id={APPS[0]}"] = lambda result: [sum(point["count"] for point in result["points"])]
+    for url, (path, read) in itertools.product(cluster.urls, counts.items()):
+        before, deadline = acknowledged(waits), time.monotonic() + WAIT_MAX
+        while (response := harness.get(url + path))[0] == 503 and time.monotonic() < deadline:
+            time.sleep(0.1)
+        assert response[0] == 200, (url, path, response)
+        found = read(response[1])
+        assert found and before <= min(found) and max(found) <= acknowledged(waits) + len(waits), (url, path, before, found)
+
+
+def check_breakdowns(cluster: harness.Cluster, described: range) -> None:
+    """Checks routes, errors and minutes. `described`: how many events of each app may have kept their route and status."""
+    for app in APPS:
+        top = cluster.result(f"/v1/top?app_id={app}&group_by=route&last=5d")
+        routes = {route["route"]: route for route in top["routes"]}
+        assert sorted(routes) == ["/cart/{id}", "/fail"], top
+        total, failed, succeeded = top["total"], routes["/fail"], routes["/cart/{id}"]
+        assert total["outcome_count"] == failed["count"] + succeeded["count"] == total["count"] - top["count_without_route"], top
+        assert total["outcome_count"] in described, (described, top)
+        assert (total["error_count"], failed["error_count"], succeeded["error_count"]) == (failed["count"], failed["count"], 0), top
+
+    def minutes(app: str, hour: int) -> tuple[int, dict]:
+        start, end = (time.strftime("%Y-%m-%dT%H", time.gmtime(number * 3600)) for number in (hour, hour + 1))
+        return cluster.ask(f"/v1/series?app_id={app}&step=1m&from={start}&to={end}")
+
+    # Hours without earlier events have minutes. An hour with events from before the upgrade has none.
+    now = int(time.time() // 3600)
+    for sequence, (app, hour) in enumerate([(APPS[1], now - HOURS - 10), ("new", now)]):
+        post(cluster.urls[sequence], body([app], hour * 3_600_000 + 60_000, True), "after", sequence)
+        status, series = minutes(app, hour)
+        assert status == 200, series
+        assert [(point["from"][14:16], point["count"], point["error_count"]) for point in series["points"]] == [("01", 1, 1)], series
+    assert minutes(APPS[1], now - 2)[0] == 400
 
 
 def erase(binary: str, url: str, app: str) -> subprocess.CompletedProcess:
     return subprocess.run([binary, "erase", app, "--yes", "--server", url], capture_output=True, text=True, check=False)
 
 
-def update(cluster: harness.Cluster, new: str) -> None:
+def update(cluster: harness.Cluster, new: str, seconds: float, waits: list[list[float]]) -> range:
+    """Returns the requests, counted over all producers, during which the cluster began to store routes."""
     harness.BINARY = new
+    is_first_release = cluster.result("/v1/cluster").get("feature_level", 1) <= 1
     for node in cluster.nodes:
-        time.sleep(LOAD_SECONDS)
-        if node is not cluster.nodes[0]:
+        time.sleep(seconds)
+        check_queries(cluster, waits, not is_first_release)
+        before = acknowledged(waits)
+        if is_first_release and node is not cluster.nodes[0]:
             refused = erase(new, cluster.urls[0], APPS[0])
             assert "feature_level" in refused.stderr, refused
         node.kill(signal.SIGTERM)
@@ -63,8 +122,12 @@ def update(cluster: harness.Cluster, new: str) -> None:
             time.sleep(0.1)
         cluster.wait_whole()
         view = cluster.ask("/v1/cluster")[1]
-        print("level", view["feature_level"], "with", [node["version"] for node in view["nodes"]])
-    time.sleep(LOAD_SECONDS)
+        print("level", view["feature_level"], "with", [(node["version"], node.get("feature_level")) for node in view["nodes"]])
+    cluster.wait_level(harness.LEVEL_BREAKDOWNS)
+    after = acknowledged(waits) + len(waits)
+    time.sleep(seconds)
+    check_queries(cluster, waits, True)
+    return range(before, after + 1)
 
 
 def go_back(cluster: harness.Cluster, old: str) -> None:
@@ -77,27 +140,39 @@ def go_back(cluster: harness.Cluster, old: str) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 2:
-        raise SystemExit(__doc__)
-    new, old, stopped = harness.BINARY, sys.argv[1], threading.Event()
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("old", help="the binary of the earlier release")
+    parser.add_argument("--seconds", type=float, default=4, help="of load before and after each node's upgrade")
+    parser.add_argument("--producers", type=int, default=3)
+    options = parser.parse_args()
+    new, old, stopped = harness.BINARY, options.old, threading.Event()
+    by_producer: list[list[float]] = [[] for _ in range(options.producers)]
+    retried = body([f"retried-{app}" for app in APPS], int(time.time() * 1000), True)
     harness.BINARY = old
     with tempfile.TemporaryDirectory() as name, harness.Cluster(directory=name, extra=["--partitions", "3"]) as cluster:
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            producers = [pool.submit(produce, cluster.urls, f"p{number}", stopped) for number in range(3)]
+        assert post(cluster.urls[0], retried, "retried", 0)["accepted"] == len(APPS)
+        with concurrent.futures.ThreadPoolExecutor(options.producers) as pool:
+            producers = [pool.submit(produce, cluster.urls, f"p{number}", stopped, own) for number, own in enumerate(by_producer)]
             try:
-                update(cluster, new)
+                switch = update(cluster, new, options.seconds, by_producer)
             finally:
                 stopped.set()
-        waits = [wait for producer in producers for wait in producer.result()]
+        for producer in producers:
+            producer.result()
+        waits = [wait for own in by_producer for wait in own]
+        # The first attempt lost its routes, and this one keeps them. It is still the same request.
+        assert post(cluster.urls[0], retried, "retried", 0)["duplicate"] == len(APPS)
         go_back(cluster, old)
         harness.BINARY = new
         cluster.nodes[-1].start()
         cluster.wait_whole()
         counts = {cluster.ask(f"/v1/apps/{app}/summary")[1]["count"] for app in APPS}
         assert counts == {len(waits)}, (counts, len(waits))
+        check_breakdowns(cluster, range(len(waits) - switch[-1], len(waits) - switch[0] + 1))
         erased = erase(new, cluster.urls[0], APPS[0])
-        assert f"erased {len(waits)} events" in erased.stderr, erased
+        assert f"erased {len(waits)} events" in erased.stderr.replace(",", ""), erased
         cluster.digests_agree()
+        subprocess.run([new, "verify", "--server", cluster.urls[0]], check=True, stdout=subprocess.DEVNULL)
         print(f"{len(waits) * len(APPS)} events count once; the longest wait of a write was {max(waits):.2f} s")
         assert max(waits) < WAIT_MAX
 
