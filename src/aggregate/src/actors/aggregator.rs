@@ -50,6 +50,10 @@ const REFUSED_PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between two proposals of a checkpoint.
 const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(5);
 
+/// After a backfill, hours that ended long ago are sealed this soon. Sealing too early does no harm there, because the requests of a
+/// backfill that continues are not late.
+const BACKFILL_IDLE_AFTER: Duration = Duration::from_secs(5);
+
 /// With many apps, a checkpoint waits one interval for each group of this many. Merging an app costs every replica some
 /// microseconds, whether it has one event or a hundred, so larger and rarer checkpoints are cheaper then.
 const APPS_AN_INTERVAL: usize = 8192;
@@ -259,8 +263,10 @@ impl State {
         let has_entries = !self.filling.table.is_empty();
         let is_due =
             self.last_checkpoint.elapsed() >= due_after(settings.checkpoint_interval, self.filling.table.app_count());
-        let is_idle = self.last_event.elapsed() >= settings.idle_after;
         let now_ms = self.arguments.environment.clock.stamp_ms();
+        let idle_for = self.last_event.elapsed();
+        let is_idle = idle_for >= settings.idle_after
+            || (idle_for >= BACKFILL_IDLE_AFTER && self.filling.imports.is_backfilling(now_ms));
         let idle_after_ms = u64::try_from(settings.idle_after.as_millis()).unwrap_or(u64::MAX);
         let reached_ms = self.filling.watermark.reached_ms();
         // A checkpoint has to pass at least one entry.

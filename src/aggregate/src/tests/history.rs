@@ -1,6 +1,8 @@
 //! Imports of history: which of their events are late, and what reads get meanwhile.
 
+use super::reads::Dial;
 use super::*;
+use hourmark_model::domain::{Identity, ProducerId, Sequence, TimeLimits};
 
 const NOW: u32 = 1000;
 
@@ -101,4 +103,54 @@ async fn a_read_that_would_wait_too_long_is_refused_at_once() {
     world.script.consumed_through(offsets[999]).await;
     assert!((expected / 3..expected * 3).contains(&asked.elapsed()), "{expected:?}, {:?}", asked.elapsed());
     world.open_windows("a", offsets[999]).await.unwrap();
+}
+
+/// Like [`append`] for one hour, from a producer.
+fn append_as(world: &World, producer: &str, hour: u32, events: u32, after_s: u64) -> Offset {
+    let mut batch = BatchBuilder::default();
+    (0..events).for_each(|_| batch.add("a", Hour(hour).start(), ResponseTime(1)));
+    let producer = ProducerId::new(producer).unwrap();
+    let identity = Identity { producer, sequence: Sequence(hour.into()), body_hash: 0, limits: TimeLimits::NONE };
+    let parts = vec![Part { identity: Some(identity), events, batch: batch.finish() }];
+    let stamp_ms = Hour(NOW).start().0 + after_s * 1000;
+    world.script.append(EventsEntry { edge: 1, edge_sequence: 0, stamp_ms, parts }.encode())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backfill_is_not_late_in_whatever_order_its_requests_arrive() {
+    for stride in [1, 3, 7, 19] {
+        let world = world().await;
+        // Both files have the same hours, and together they take longer than a minute.
+        for (file, first_s) in [("first", 0), ("second", 100)] {
+            for number in 0..20 {
+                let hour = NOW - 25 + number * stride % 20;
+                append_as(&world, file, hour, 64, first_s + u64::from(number) * 5);
+            }
+        }
+        assert_eq!(late(&world, append_as(&world, "first", NOW - 20, 1, 200)).await, [], "stride {stride}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backfill_hides_no_late_event_before_beside_or_after_it() {
+    let world = world().await;
+    append(&world, [NOW - 20], 1, 0);
+    append_as(&world, "file", NOW - 10, 64, 0);
+    append_as(&world, "file", NOW - 23, 64, 1);
+    append_as(&world, "service", NOW - 15, 1, 2);
+    append_as(&world, "service", NOW, 64, 50);
+    let last = append_as(&world, "file", NOW - 14, 64, 61);
+    assert_eq!(late(&world, last).await, [(NOW - 23, 64), (NOW - 15, 1), (NOW - 14, 64)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_hours_of_a_backfill_are_sealed_within_seconds() {
+    let dial = Dial(Arc::new(Hour(NOW).start().0.into()));
+    let settings = Settings::new(SketchConfig::default(), Duration::from_secs(3600), Duration::from_secs(1));
+    let world = world_by(WallClock::new(dial), settings).await;
+    let last = append_as(&world, "file", NOW - 10, 64, 0);
+    world.script.consumed_through(last).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert!(world.open_windows("a", last).await.unwrap().watermark_ms >= Hour(NOW - 1).start().0);
+    assert_eq!(late(&world, append_as(&world, "next", NOW - 10, 64, 10)).await, [], "the next file continues it");
 }

@@ -8,7 +8,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// A clock that shows what it is set to.
 #[derive(Clone, Default)]
-struct Dial(Arc<AtomicU64>);
+pub struct Dial(pub Arc<AtomicU64>);
 
 impl Clock for Dial {
     fn since_epoch(&self) -> Duration {

@@ -4,11 +4,15 @@
 //! when an app gets events that are more than a day late, the hours around them are looked up. Those that have no events yet are the
 //! import's *gaps*, and what it then puts into them is not late.
 //!
+//! A partition without live events has a second problem: the import itself advances the watermark, and its parallel requests overtake
+//! each other. Such an import is a *backfill*. For its requests, the hours that were open when it began stay open.
+//!
 //! Only the leader knows this, and only in memory. Its checkpoints carry the result, so replicas agree. A new leader finds the
 //! hours that were half imported filled, and calls the rest of their events late.
 
 use super::hour_set::HourSet;
-use hourmark_model::domain::{AppId, Hour, ProducerId};
+use super::watermark::Watermark;
+use hourmark_model::domain::{AppId, Hour, MS_PER_HOUR, ProducerId};
 use hourmark_model::format::{FilledHours, Part};
 use std::collections::BTreeMap;
 
@@ -19,6 +23,9 @@ const IDLE_MS: u64 = 60_000;
 /// A request with this many events for the partition continues an import, whoever sends it. A smaller one does so only if it is of
 /// the producer that began the import.
 const BULK_EVENTS: u32 = 64;
+/// A watermark that is further behind the clock shows that the partition has no live events. That of an idle partition moves once
+/// an hour, so it is never this far behind.
+const BEHIND_MS: u64 = 2 * MS_PER_HOUR;
 /// Imports look nothing more up while they remember this many runs of hours together, in some 32 MB. Old events elsewhere are late.
 const RUNS_MAX: usize = 1 << 21;
 /// Most apps whose import is remembered, in some 25 MB. Old events of further ones are late.
@@ -34,6 +41,17 @@ pub struct Imports {
     runs: usize,
     /// When those that are over were last forgotten.
     swept_ms: u64,
+    /// The latest backfill, which may be over.
+    backfill: Option<Backfill>,
+}
+
+#[derive(Debug)]
+struct Backfill {
+    producer: ProducerId,
+    /// The hours before this one were sealed when it began.
+    sealed_hours: u64,
+    began_ms: u64,
+    last_ms: u64,
 }
 
 #[derive(Debug, Default)]
@@ -53,11 +71,43 @@ pub struct Arrival<'a> {
     pub part: &'a Part,
     /// The entry's stamp.
     pub stamp_ms: u64,
-    /// Hours before this one were sealed when the entry came.
+    /// Hours before this one are sealed for it, see [`Imports::arrive`].
     pub sealed_hours: u64,
 }
 
 impl Imports {
+    /// Decides which hours are sealed for a request, and begins a backfill if the request is the first of one. `watermark`: as it was
+    /// before the entry.
+    pub fn arrive<'a>(&mut self, part: &'a Part, stamp_ms: u64, watermark: Watermark) -> Arrival<'a> {
+        let sealed_hours = watermark.sealed_hours();
+        self.backfill.take_if(|backfill| backfill.is_over(stamp_ms));
+        if self.backfill.is_none()
+            && part.events >= BULK_EVENTS
+            && stamp_ms.saturating_sub(watermark.reached_ms()) > BEHIND_MS
+            && let Some(identity) = &part.identity
+        {
+            let producer = identity.producer.clone();
+            self.backfill = Some(Backfill { producer, sealed_hours, began_ms: stamp_ms, last_ms: stamp_ms });
+        }
+        let backfill = self.backfill.as_ref().filter(|backfill| backfill.includes(part));
+        Arrival { part, stamp_ms, sealed_hours: backfill.map_or(sealed_hours, |backfill| backfill.sealed_hours) }
+    }
+
+    /// Extends the backfill if a request has nothing but history. Live traffic must not extend it, or none of it would ever be late.
+    pub fn extend_backfill(&mut self, arrival: Arrival<'_>, newest_ms: u64) {
+        if let Some(backfill) = &mut self.backfill
+            && backfill.includes(arrival.part)
+            && backfill.began_ms.saturating_sub(newest_ms) > BEHIND_MS
+        {
+            backfill.last_ms = arrival.stamp_ms;
+        }
+    }
+
+    /// Returns whether a backfill is in progress.
+    pub fn is_backfilling(&self, now_ms: u64) -> bool {
+        self.backfill.as_ref().is_some_and(|backfill| !backfill.is_over(now_ms))
+    }
+
     /// The hours in which a request's events of one app are not late, although they are sealed. `hours`: those of the events.
     /// `filled` says which hours of the app have events, around an hour.
     pub fn gaps(
@@ -110,6 +160,16 @@ impl Imports {
             self.runs = self.apps.values().map(Import::runs).sum();
             self.swept_ms = stamp_ms;
         }
+    }
+}
+
+impl Backfill {
+    fn includes(&self, part: &Part) -> bool {
+        part.events >= BULK_EVENTS || part.identity.as_ref().is_some_and(|identity| identity.producer == self.producer)
+    }
+
+    fn is_over(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.last_ms) >= IDLE_MS
     }
 }
 

@@ -135,18 +135,20 @@ impl WindowTable {
             batches.push((part, batch));
         }
         let counted: u64 = batches.iter().map(|(_, batch)| batch.events()).sum();
-        let (stamp_ms, sealed_hours) = (entry.stamp_ms, watermark.sealed_hours());
+        let stamp_ms = entry.stamp_ms;
+        let watermark_before = *watermark;
         // Minutes far in the future would not expire, and the disk budget would remove the present ones first.
         let minutes_end = Minute::all_of(Hour(EventTime(stamp_ms).hour().0.saturating_add(1))).end;
         let minutes = self.minutes_from.map_or(minutes_end, Minute::of)..minutes_end;
         for (part, batch) in batches {
             self.has_details |= Batch::has_details(&part.batch);
-            let arrival = Arrival { part, stamp_ms, sealed_hours };
+            let arrival = history.imports.arrive(part, stamp_ms, watermark_before);
             let routes = batch.routes().iter().map(|name| RouteName::new(name)).collect();
-            let mut pass = Pass { arrival, watermark, config, minutes: minutes.clone(), routes };
+            let mut pass = Pass { arrival, watermark, config, minutes: minutes.clone(), routes, newest_ms: 0 };
             batch.for_each_app_with_details(|app_id, events, details| {
                 self.fold_app(app_id, events, details, &mut pass, &mut history);
             });
+            history.imports.extend_backfill(arrival, pass.newest_ms);
         }
         self.tally.counted += counted;
         self.tally.duplicate += entry.events() - counted;
@@ -274,6 +276,7 @@ impl WindowTable {
         let Arrival { stamp_ms, sealed_hours, .. } = pass.arrival;
         let (oldest, newest) =
             events.iter().fold((u64::MAX, 0), |(oldest, newest), (time, _)| (oldest.min(time.0), newest.max(time.0)));
+        pass.newest_ms = pass.newest_ms.max(newest);
         // The newest event moves the watermark furthest, unless it is ahead of the clock and may not count.
         if newest <= stamp_ms {
             pass.watermark.observe(EventTime(newest), stamp_ms);
@@ -347,6 +350,8 @@ struct Pass<'a> {
     minutes: Range<Minute>,
     /// The routes of its batch.
     routes: Vec<RouteName<'a>>,
+    /// The time of its newest event so far.
+    newest_ms: u64,
 }
 
 #[cfg(test)]
