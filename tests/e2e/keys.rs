@@ -90,6 +90,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
     let unnamed = [
         "DELETE /v1/apps",
         "GET /v1/apps",
+        "GET /v1/attention",
         "POST /v1/erase",
         "POST /v1/events",
         "GET /v1/export",

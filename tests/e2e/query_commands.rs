@@ -220,6 +220,38 @@ fn a_failing_route_is_found_and_followed_by_minute() {
 }
 
 #[test]
+fn a_failing_app_needs_attention() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    eventually("minutes", || {
+        node.get("/v1/attention").filter(|list| list.status == 200 && list.body["unavailable"].is_null())
+    });
+    let time = Timestamp::now() - 5.minutes();
+    let line = |app: &str, status: u16| {
+        let event = json!({"app_id": app, "timestamp": time.to_string(), "response_time_ms": 5, "route": "/pay", "status": status});
+        format!("{event}\n").repeat(30)
+    };
+    let body = line("cart", 500) + &line("mail", 200);
+    let headers = [("content-type", "application/x-ndjson"), ("hourmark-producer", "p"), ("hourmark-sequence", "1")];
+    let post = || request(&node.http, "POST", "/v1/events", &headers, body.as_bytes());
+    eventually("an acknowledgment", || post().filter(|response| response.status == 200));
+
+    let list = format!("top --attention --to {}", (time + 1.minute()).strftime("%FT%TZ"));
+    assert_eq!(each(node, &list, "apps", "route"), ["/pay"]);
+    assert_eq!(names(&printed(node, &format!("{list} -o csv"))), ["cart"]);
+    assert!(printed(node, &format!("{list} -o table")).starts_with("1 of 2 apps needs attention"));
+    assert!(printed(node, &format!("{list} --app mail -o table")).starts_with("Nothing needs attention"));
+    for flags in ["--by p95", "--last 1h", "--to soon"] {
+        let (code, _, told) = run(node, &format!("top --attention {flags}"));
+        assert!(code == 2 && told.contains(flags.split(' ').next().unwrap()), "{told}");
+    }
+
+    let key = printed(node, "key create tenant --can read --apps mail").trim().to_owned();
+    printed(node, "key create ops --can admin");
+    assert!(each(node, &format!("{list} --key {key}"), "apps", "app_id").is_empty());
+}
+
+#[test]
 fn a_key_sees_its_own_apps_alone() {
     let cluster = single(&[]);
     let (node, now) = (&cluster.nodes[0], Timestamp::now().to_string());

@@ -21,6 +21,8 @@
 //! | `execute` | [`Query`], the entry point: reads the local replica or calls the leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
+//! | [`attention`] | finds the apps that are failing, silent, or slower than usual |
+//! | [`significance`] | decides whether two measurements differ by more than chance |
 //! | [`promql`] | turns PromQL into scans, and evaluates their results |
 //! | [`cache`] | shares concurrent reads, and caches rollups and responses without ever returning stale data |
 //! | [`limits`] | bounds the number, memory and CPU time of large queries, for the node and for each API key |
@@ -28,6 +30,7 @@
 //! The node implements the four traits through which this crate reaches the rest of the system: [`Partitions`] (the cluster),
 //! [`StoredReads`] (stored rows), [`LeaderReads`] (open windows) and [`Conditions`] (the clock and the settings).
 
+pub mod attention;
 pub mod cache;
 pub mod error;
 mod execute;
@@ -38,6 +41,7 @@ pub mod request;
 pub mod response;
 pub mod scan;
 mod settings;
+pub mod significance;
 mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

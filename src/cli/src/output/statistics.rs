@@ -2,7 +2,7 @@
 
 use super::table::{Cell, Color, Column, NEEDED};
 use crate::percentile::parse_percentile;
-use crate::queries::row::Row;
+use crate::queries::row::{Change, Row};
 use serde_json::value::RawValue;
 
 /// One number of a rollup. Columns are in the order of the variants.
@@ -159,10 +159,18 @@ impl Statistic {
         Column::right(title, rank, rows.iter().map(|row| self.cell(Some(row), decimals)))
     }
 
-    /// How it has changed in a row that is compared. It is the `same` if the difference is within the bounds of the estimates.
+    /// How it has changed in a row that is compared. It is the `same` if the difference is within the bounds of the estimates, and has
+    /// a color only if it is significant.
     pub fn change(self, row: &Row) -> Cell {
         let Some(change) = &row.change else { return "new".to_owned().into() };
         let (Some(now), Some(before)) = (self.of(row), self.of(&change.before)) else { return String::new().into() };
+        let before = match (self, change.count.as_ref().and_then(|count| count.ratio)) {
+            // The node's ratio of the counts compares equal spans. Whatever else grows with time is scaled in the same way.
+            (Statistic::Count | Statistic::Late | Statistic::Errors | Statistic::Sum, Some(ratio)) => {
+                before * row.count as f64 / change.before.count as f64 / ratio
+            }
+            _ => before,
+        };
         let estimated = match self {
             Statistic::Median => Some(&change.median),
             Statistic::Quantile(q) => {
@@ -176,7 +184,8 @@ impl Statistic {
         let budgets = row.slo.as_ref().zip(change.before.slo.as_ref()).filter(|_| self == Statistic::Budget);
         let overlaps =
             budgets.is_some_and(|(one, other)| one.spent_low <= other.spent_high && other.spent_low <= one.spent_high);
-        if now == before || overlaps || estimated.is_some_and(|change| change.direction == "within_bounds") {
+        let is_equal = (now - before).abs() <= before * 1e-12;
+        if is_equal || overlaps || estimated.is_some_and(|change| change.direction == "within_bounds") {
             return "same".to_owned().into();
         }
         let text = match (now / before - 1.0) * 100.0 {
@@ -184,8 +193,15 @@ impl Statistic {
             percent if percent.abs() < 10.0 => format!("{percent:+.1}%"),
             percent => format!("{percent:+.0}%"),
         };
+        let is_significant = |test: Option<&Change>| test.is_some_and(|test| test.is_significant == Some(true));
+        let is_colored = match self {
+            Statistic::Average => is_significant(change.average.as_ref()),
+            Statistic::Errors | Statistic::ErrorRate => is_significant(change.error_rate.as_ref()),
+            Statistic::Budget => is_significant(change.below.as_ref()) || is_significant(change.error_rate.as_ref()),
+            _ => is_significant(estimated),
+        };
         let tone = match self {
-            Statistic::Count | Statistic::Late | Statistic::Sum => Color::Plain,
+            _ if !is_colored => Color::Plain,
             _ if (now > before) == matches!(self, Statistic::Below | Statistic::Apdex) => Color::Good,
             _ => Color::Bad,
         };
@@ -226,6 +242,24 @@ mod tests {
         assert_eq!([0.0, 0.07, 1.0001].map(|spent| Statistic::Budget.text(spent, 0)), ["0%", "7%", "101%"]);
         assert_eq!(Statistic::Apdex.text(0.999, 0), "0.99");
         assert_eq!([0.0, 1e-7, 0.07].map(|rate| Statistic::ErrorRate.text(rate, 0)), ["0.00%", "0.01%", "7.00%"]);
+    }
+
+    #[test]
+    fn a_change_compares_equal_spans_and_has_a_color_only_if_it_is_significant() {
+        let numbers = |count: u64, ms: f64| {
+            serde_json::json!({"count": count, "average_ms": ms, "min_ms": ms, "max_ms": ms, "median_ms": ms, "sum_ms": ms,
+                "quantiles": []})
+        };
+        for is_significant in [false, true] {
+            let mut row = numbers(80, 30.0);
+            row["change"] = serde_json::json!({"before": numbers(120, 10.0), "quantiles": [],
+                "count": {"ratio": 1.0, "direction": "within_bounds"},
+                "median": {"direction": "higher", "is_significant": is_significant}});
+            let row: Row = serde_json::from_str(&row.to_string()).unwrap();
+            assert_eq!(Statistic::Count.change(&row).text, "same");
+            let median = Statistic::Median.change(&row);
+            assert_eq!((median.text.as_str(), matches!(median.tone, Color::Bad)), ("+200%", is_significant));
+        }
     }
 
     #[test]

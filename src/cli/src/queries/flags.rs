@@ -90,6 +90,7 @@ fn quantiles(list: &str) -> Result<String, Infallible> {
 /// How much earlier the range of a comparison is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Compare {
+    Previous,
     Hour,
     Day,
     Week,
@@ -192,6 +193,7 @@ impl Compare {
     /// Its value in flags and parameters.
     pub fn name(self) -> &'static str {
         match self {
+            Compare::Previous => "previous",
             Compare::Hour => "hour",
             Compare::Day => "day",
             Compare::Week => "week",
@@ -200,7 +202,7 @@ impl Compare {
 
     fn length(self) -> &'static str {
         match self {
-            Compare::Hour => "1h",
+            Compare::Previous | Compare::Hour => "1h",
             Compare::Day => "24h",
             Compare::Week => "7d",
         }
@@ -211,6 +213,7 @@ impl Compare {
 pub fn flag(parameter: &str) -> String {
     match parameter {
         "q" => "--quantiles".to_owned(),
+        "at" => "--to".to_owned(),
         "app_id" => "--app".to_owned(),
         _ => format!("--{}", parameter.replace('_', "-")),
     }

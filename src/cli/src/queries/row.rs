@@ -78,6 +78,9 @@ pub struct Slo {
 #[derive(Deserialize)]
 pub struct Comparison {
     pub before: Row,
+    pub count: Option<Change>,
+    pub average: Option<Change>,
+    pub error_rate: Option<Change>,
     pub median: Change,
     pub quantiles: Vec<Change>,
     pub below: Option<Change>,
@@ -86,7 +89,10 @@ pub struct Comparison {
 
 #[derive(Deserialize)]
 pub struct Change {
+    pub ratio: Option<f64>,
     pub direction: String,
+    /// Older nodes do not report it.
+    pub is_significant: Option<bool>,
 }
 
 impl Row {

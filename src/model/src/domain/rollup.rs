@@ -301,8 +301,7 @@ impl Rollup {
         let own = std::mem::take(&mut self.values);
         self.values = match (own, &other.values) {
             (Values::Exact(mut own), Values::Exact(others)) => {
-                own.extend_from_slice(others);
-                own.sort_unstable();
+                merge_sorted(&mut own, others);
                 if own.len() > EXACT_VALUES_MAX { Values::Sketch(Sketch::of(&own, config)) } else { Values::Exact(own) }
             }
             (Values::Exact(own), Values::Sketch(others)) => {
@@ -399,6 +398,19 @@ impl Rollup {
                 Values::Exact(exact) => exact.capacity() * size_of::<u64>(),
                 Values::Sketch(sketch) => sketch.memory_bytes(),
             }
+    }
+}
+
+/// Merges ascending values into ascending values. A scan adds many minutes to a rollup, and sorting after each took a tenth of its time.
+fn merge_sorted(own: &mut Vec<u64>, others: &[u64]) {
+    let mut unmoved = own.len();
+    own.extend_from_slice(others);
+    for (smaller, value) in others.iter().enumerate().rev() {
+        while unmoved > 0 && own[unmoved - 1] > *value {
+            own[unmoved + smaller] = own[unmoved - 1];
+            unmoved -= 1;
+        }
+        own[unmoved + smaller] = *value;
     }
 }
 

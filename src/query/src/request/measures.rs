@@ -2,8 +2,10 @@
 
 use super::parse_quantiles;
 use crate::error::InvalidParameter;
+use crate::response::histogram::{self, Bucket};
 use crate::response::numbers::Numbers;
 use crate::scan::accumulator::Criterion;
+use crate::significance::{averages_differ, counts_differ, quantiles_differ, shares_differ};
 use hourmark_model::domain::{
     Below, Bounded, NS_PER_MS, OutcomeKind, Quantile, ResponseTime, Rollup, SketchConfig, Statistic,
 };
@@ -35,6 +37,8 @@ pub struct Measures {
     apdex: Option<ResponseTime>,
     /// The share of events that should be below `below` and not fail.
     slo: Option<f64>,
+    /// Whether to report histograms.
+    pub has_histogram: bool,
     sketch: SketchConfig,
 }
 
@@ -56,6 +60,10 @@ pub struct Measured {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub slo: Option<SloResponse>,
+    /// The buckets that have events, in ascending order. Present if the query has `histogram=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub histogram: Option<Vec<Bucket>>,
 }
 
 /// The events that took less than a limit. Only events within twice the relative accuracy of the limit are uncertain.
@@ -132,7 +140,7 @@ pub enum SloState {
 pub struct Comparison {
     /// The statistics of the earlier time range.
     pub before: Measured,
-    /// The change of the count.
+    /// The change of the count per unit of time. A range that is still running counts only up to now.
     pub count: Change,
     /// The change of the average.
     pub average: Change,
@@ -163,6 +171,8 @@ pub struct Change {
     /// Whether the difference exceeds the error bounds of both estimates. This is not a test of statistical
     /// significance: with few events, values vary a lot by chance.
     pub direction: Direction,
+    /// Whether the difference exceeds both the error bounds and what chance explains.
+    pub is_significant: bool,
 }
 
 /// The direction of a change. `within_bounds` means that the true values may be equal.
@@ -195,8 +205,16 @@ impl Measures {
             below: text.below.as_deref().map(|text| limit("below", text)).transpose()?,
             apdex: text.apdex.as_deref().map(|text| limit("apdex", text)).transpose()?,
             slo: text.slo.as_deref().map(objective).transpose()?,
+            has_histogram: false,
             sketch: sketch.clone(),
         })
+    }
+
+    /// Reads the parameter `histogram`.
+    pub fn with_histogram(self, text: Option<&str>) -> Result<Measures, InvalidParameter> {
+        let text = text.unwrap_or("false");
+        let invalid = |_| InvalidParameter::new("histogram", format!("must be true or false, not {text:?}"));
+        Ok(Measures { has_histogram: text.parse::<bool>().map_err(invalid)?, ..self })
     }
 
     /// Parses the name of a statistic, such as `p99`. An error names `parameter`.
@@ -245,22 +263,36 @@ impl Measures {
             .slo
             .zip(self.below)
             .map(|(objective, limit)| SloResponse::new(objective, self.count_good(rollup, limit), rollup.count()));
-        Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo }
+        let histogram = self.has_histogram.then(|| histogram::buckets(rollup, &self.sketch));
+        Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
     }
 
-    /// Compares two rollups that are not empty.
-    pub fn compare(&self, before: &Rollup, now: &Rollup) -> Comparison {
-        let change = |figure: Statistic| Change::new(figure.of(before, &self.sketch), figure.of(now, &self.sketch));
-        let error_rate = |rollup: &Rollup| rollup.error_rate().map(|value| Bounded { value, low: value, high: value });
+    /// Compares two rollups that are not empty. `now` covers `span_ratio` times as much time as `before`.
+    pub fn compare(&self, before: &Rollup, now: &Rollup, span_ratio: f64) -> Comparison {
+        let sketch = &self.sketch;
+        let change = |statistic: Statistic, is_beyond_chance: bool| {
+            Change::new(statistic.of(before, sketch), statistic.of(now, sketch), is_beyond_chance)
+        };
+        let quantile = |q: Quantile| change(Statistic::Quantile(q), quantiles_differ(before, now, q, sketch));
+        // An Apdex score varies less by chance than a share of the same value, so the test for shares is safe for it.
+        let share = |statistic: Statistic| {
+            let samples = |rollup: &Rollup| in_samples(statistic.of(rollup, sketch).value, rollup.count(), rollup);
+            change(statistic, shares_differ(samples(before), samples(now)))
+        };
+        let error_rate = before.error_rate().zip(now.error_rate()).map(|(rate_before, rate_now)| {
+            let samples = |rate: f64, rollup: &Rollup| in_samples(rate, rollup.outcome_count(), rollup);
+            let is_beyond_chance = shares_differ(samples(rate_before, before), samples(rate_now, now));
+            Change::new(exactly(rate_before), exactly(rate_now), is_beyond_chance)
+        });
         Comparison {
             before: self.of(before),
-            count: change(Statistic::Count),
-            average: change(Statistic::Average),
-            median: change(Statistic::Quantile(Quantile::MEDIAN)),
-            quantiles: self.quantiles.iter().map(|quantile| change(Statistic::Quantile(*quantile))).collect(),
-            below: self.below.map(|limit| change(Statistic::Below(limit.0))),
-            apdex: self.apdex.map(|target| change(Statistic::Apdex(target.0))),
-            error_rate: error_rate(before).zip(error_rate(now)).map(|(before, now)| Change::new(before, now)),
+            count: Change::of_count(before, now, span_ratio),
+            average: change(Statistic::Average, averages_differ(before, now, sketch)),
+            median: quantile(Quantile::MEDIAN),
+            quantiles: self.quantiles.iter().copied().map(quantile).collect(),
+            below: self.below.map(|limit| share(Statistic::Below(limit.0))),
+            apdex: self.apdex.map(|target| share(Statistic::Apdex(target.0))),
+            error_rate,
         }
     }
 
@@ -298,14 +330,38 @@ impl SloResponse {
 }
 
 impl Change {
-    fn new(before: Bounded, now: Bounded) -> Change {
+    fn new(before: Bounded, now: Bounded, is_beyond_chance: bool) -> Change {
         let direction = match () {
             () if now.low > before.high => Direction::Higher,
             () if now.high < before.low => Direction::Lower,
             () => Direction::WithinBounds,
         };
-        Change { ratio: (before.value > 0.0).then(|| now.value / before.value), direction }
+        let is_significant = is_beyond_chance && direction != Direction::WithinBounds;
+        Change { ratio: (before.value > 0.0).then(|| now.value / before.value), direction, is_significant }
     }
+
+    /// Scales the count of the longer span down to the shorter one. Scaling up would claim events that were never observed.
+    fn of_count(before: &Rollup, now: &Rollup, span_ratio: f64) -> Change {
+        let count_before = before.count() as f64 * span_ratio.min(1.0);
+        let count_now = now.count() as f64 / span_ratio.max(1.0);
+        // With one weight for both, a new sampling rate is not mistaken for a change in traffic.
+        let weight = average_weight(before).max(average_weight(now));
+        Change::new(exactly(count_before), exactly(count_now), counts_differ(count_before / weight, count_now / weight))
+    }
+}
+
+fn exactly(value: f64) -> Bounded {
+    Bounded { value, low: value, high: value }
+}
+
+fn average_weight(rollup: &Rollup) -> f64 {
+    rollup.count() as f64 / rollup.events().max(1) as f64
+}
+
+/// Converts a share of `count` weighted events of a rollup to `(hits, trials)` in received events.
+fn in_samples(share: f64, count: u64, rollup: &Rollup) -> (u64, u64) {
+    let trials = count as f64 / average_weight(rollup);
+    ((share * trials).round() as u64, trials.round() as u64)
 }
 
 /// `300`, `300ms` or `0.3s`.

@@ -90,8 +90,8 @@ pub struct SummaryParameters {
     /// The app, if it is not in the path.
     #[param(ignore)]
     pub app_id: Option<String>,
-    /// Compare with the same time range one `hour`, `day` or `week` earlier.
-    #[param(pattern = "^(hour|day|week)$")]
+    /// Compare with the same time range one `hour`, `day` or `week` earlier, or with the `previous` range of equal length.
+    #[param(pattern = "^(previous|hour|day|week)$")]
     pub compare: Option<String>,
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
@@ -102,6 +102,9 @@ pub struct SummaryParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.
+    #[param(value_type = Option<bool>)]
+    pub histogram: Option<String>,
 }
 
 /// The parameters of a query for a page of apps.

@@ -46,6 +46,8 @@ pub struct TimeRange {
     ends_now: bool,
     /// Where the range ends that it is compared with, unless the two were asked to overlap.
     follows: EventTime,
+    /// Whether it stands for as many windows directly before `from` as lie between `from` and `to`.
+    is_previous: bool,
     /// Windows before this one are left out, because they are not fine enough.
     first: Minute,
     zone: Zone,
@@ -115,6 +117,7 @@ impl TimeRange {
             is_relative: false,
             ends_now: false,
             follows: EventTime(0),
+            is_previous: false,
             first: Minute(0),
             zone,
             now,
@@ -137,6 +140,16 @@ impl TimeRange {
         Ok(range)
     }
 
+    /// Reads a single time in the forms of `from` and `to`. `name` is its parameter.
+    pub fn parse_time(
+        name: &'static str,
+        text: &str,
+        tz: Option<String>,
+        now: EventTime,
+    ) -> Result<EventTime, InvalidParameter> {
+        TimeRange::parse(&RangeParameters { tz, ..RangeParameters::default() }, now)?.border(name, text)
+    }
+
     /// The same range; or if it has no beginning, the `last` before its end.
     pub fn or_last(self, last: Duration) -> TimeRange {
         if self.from.is_some() {
@@ -154,27 +167,36 @@ impl TimeRange {
         }
     }
 
-    /// The range that the parameter `compare` names, and this one, which then has an end.
+    /// The range that the parameter `compare` names, and this one, which then has an end. The part of this range that lies in the future
+    /// has no counterpart in the earlier range.
     pub fn with_earlier(self, compare: Option<&str>) -> Result<(Option<TimeRange>, TimeRange), InvalidParameter> {
         let (shift, hours) = match compare {
             None => return Ok((None, self)),
             Some(_) if self.from.is_none() => {
                 return Err(InvalidParameter::new("compare", "requires `from` or `last`"));
             }
+            Some("previous") => {
+                let range = self.or_until_now();
+                return Ok((Some(TimeRange { is_previous: true, ..range.so_far() }), range));
+            }
             Some("hour") => (1.hours(), 1),
             Some("day") => (1.days(), 24),
             Some("week") => (1.weeks(), 7 * 24),
             Some(other) => {
-                return Err(InvalidParameter::new("compare", format!("must be hour, day or week, not {other:?}")));
+                return Err(InvalidParameter::new(
+                    "compare",
+                    format!("must be previous, hour, day or week, not {other:?}"),
+                ));
             }
         };
         let range = self.or_until_now();
         let shifted = |time| range.shifted(time, -shift).unwrap_or_default();
-        let (from, to) = range.ends();
+        let so_far = range.so_far();
+        let (from, to) = so_far.ends();
         let is_apart = range.is_relative && from >= earlier(to, Duration::from_hours(hours));
         let follows = if is_apart { shifted(to) } else { EventTime(0) };
         let before =
-            TimeRange { from: Some(shifted(from)), to: Some(shifted(to)), follows: shifted(follows), ..range.clone() };
+            TimeRange { from: Some(shifted(from)), to: Some(shifted(to)), follows: shifted(follows), ..so_far };
         Ok((Some(before), TimeRange { follows, ..range }))
     }
 
@@ -184,7 +206,21 @@ impl TimeRange {
         let start =
             if self.is_relative { window.floor(from).max(window.ceil(self.follows)) } else { window.ceil(from) };
         let start = start.max(self.first);
-        start..window.ceil(to).max(start)
+        let end = window.ceil(to).max(start);
+        if self.is_previous { Minute(start.0.saturating_sub(end.0 - start.0))..start } else { start..end }
+    }
+
+    /// Returns how many times as long as the windows of `before` its own windows have lasted so far. A running window counts only up
+    /// to now. Returns 1 if either range has not begun.
+    pub fn span_ratio(&self, before: &TimeRange, window: Resolution) -> f64 {
+        let elapsed_ms = |range: &TimeRange| {
+            let period = range.period(window);
+            period.end.start().min(self.now).0.saturating_sub(period.start.start().0)
+        };
+        match (elapsed_ms(self), elapsed_ms(before)) {
+            (0, _) | (_, 0) => 1.0,
+            (own_ms, before_ms) => own_ms as f64 / before_ms as f64,
+        }
     }
 
     /// Returns the part of the range after `hour`; `None` if that has no windows, or if the range begins later already.
@@ -222,7 +258,7 @@ impl TimeRange {
 
     /// Like [`TimeRange::cut`], and also if only the range is cut that it is compared with: clocks may have been changed by half an hour.
     pub fn cut_with(&self, before: Option<&TimeRange>, window: Resolution) -> Option<Cut> {
-        self.cut(window).or_else(|| before?.cut(window))
+        self.cut(window).or_else(|| before.filter(|before| !before.is_previous)?.cut(window))
     }
 
     /// Its periods, one for each step, and what to say if they are not quite these. Days, weeks (from Monday) and months are those of the
@@ -246,6 +282,15 @@ impl TimeRange {
             start = end;
         }
         Ok((Spans(periods), cut))
+    }
+
+    /// Returns the range without its future, if it has begun.
+    fn so_far(&self) -> TimeRange {
+        let (from, to) = self.ends();
+        match from < self.now && self.now < to {
+            true => TimeRange { to: Some(self.now), ends_now: true, ..self.clone() },
+            false => self.clone(),
+        }
     }
 
     fn as_cut(&self, window: Resolution) -> Cut {

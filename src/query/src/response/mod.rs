@@ -4,6 +4,7 @@
 //! after it was serialized ([`crate::cache::responses`]).
 
 pub(crate) mod as_of;
+pub mod histogram;
 pub mod hours_writer;
 pub mod milliseconds;
 pub(crate) mod numbers;

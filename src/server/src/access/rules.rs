@@ -22,7 +22,7 @@ impl Requirement {
         match (method, path) {
             (&Method::POST, EVENTS_PATH) => Requirement::ForItsApps(Right::Write),
             (&Method::GET | &Method::HEAD, _)
-                if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/series", "/v1/export"]
+                if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/attention", "/v1/series", "/v1/export"]
                     .into_iter()
                     .any(is_below) =>
             {

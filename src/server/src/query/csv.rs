@@ -18,6 +18,7 @@ pub enum Shape {
     Top,
     Routes,
     Series,
+    Attention,
 }
 
 /// A response as CSV.
@@ -62,7 +63,7 @@ struct Quantile<'a> {
 
 const NUMBERS: [&str; 7] = ["count", "late", "average_ms", "min_ms", "max_ms", "median_ms", "sum_ms"];
 const MEASURES: [(&str, &str); 4] = [("below", "count"), ("below", "share"), ("apdex", "value"), ("slo", "spent")];
-const TIMES: [&str; 5] = ["hour", "from", "to", "first_hour", "last_hour"];
+const TIMES: [&str; 6] = ["hour", "since", "from", "to", "first_hour", "last_hour"];
 
 impl Shape {
     /// Returns the columns that come before the quantiles.
@@ -74,6 +75,7 @@ impl Shape {
             Shape::Top => [&["app_id"][..], &NUMBERS].concat(),
             Shape::Routes => [&["route"][..], &NUMBERS].concat(),
             Shape::Series => [&["from", "to"][..], &NUMBERS].concat(),
+            Shape::Attention => vec!["app_id", "problem", "since", "began_earlier", "route", "of_route"],
         }
     }
 }
@@ -83,6 +85,7 @@ impl Table {
     pub fn of(json: &[u8], shape: Shape) -> serde_json::Result<Table> {
         let Page { hours, routes, next, overflowed } = match shape {
             Shape::Hours | Shape::Apps | Shape::Top | Shape::Routes | Shape::Series => serde_json::from_slice(json)?,
+            Shape::Attention => return Table::of_attention(json),
             Shape::Hour | Shape::Summary => {
                 let single: Single = serde_json::from_slice(json)?;
                 let hours = vec![serde_json::from_slice(json)?];
@@ -119,6 +122,30 @@ impl Table {
             writer.end_row();
         }
         Ok(Table { bytes: writer.take(), next, overflowed })
+    }
+
+    fn of_attention(json: &[u8]) -> serde_json::Result<Table> {
+        const NESTED: [&str; 3] = ["count", "error_rate", "p95_ms"];
+        let page: Page<'_> = serde_json::from_slice(json)?;
+        let columns = Shape::Attention.columns();
+        let mut writer = Writer::new(Dialect::Spreadsheet);
+        columns.iter().chain(&NESTED).for_each(|column| writer.write_field(column));
+        NESTED.iter().for_each(|column| writer.write_field(format!("usual_{column}")));
+        writer.end_row();
+        for row in page.hours {
+            let row: Object<'_> = serde_json::from_str(row.get())?;
+            let mut values: Vec<_> = columns.iter().map(|column| (*column, Some(row[column]))).collect();
+            for name in ["current", "usual"] {
+                let numbers: Option<Object<'_>> = serde_json::from_str(row[name].get())?;
+                values.extend(NESTED.map(|column| (column, numbers.as_ref().map(|numbers| numbers[column]))));
+            }
+            for (column, value) in values {
+                let text = value.filter(|value| value.get() != "null").map(|value| field(column, value));
+                writer.write_field(text.transpose()?.unwrap_or_default());
+            }
+            writer.end_row();
+        }
+        Ok(Table { bytes: writer.take(), next: None, overflowed: None })
     }
 }
 

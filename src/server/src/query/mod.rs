@@ -1,9 +1,10 @@
-//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/series` and `/v1/export`.
+//! The routes below `/v1/apps`, `/v1/hours`, `/v1/summary`, `/v1/top`, `/v1/attention`, `/v1/series` and `/v1/export`.
 //!
 //! Every answer but an export has an `ETag`, and a client that sends it back in `If-None-Match` gets `304` while it is the same. The
 //! tag is a hash of the answer, so it changes exactly when a number does. A local answer says in `as_of` how old it is, which changes
 //! all the time: its tag covers everything else, and is therefore weak.
 
+mod attention;
 mod csv;
 mod export;
 mod limited;
@@ -59,6 +60,7 @@ pub fn endpoints(query: Query) -> Endpoints {
         .route("/v1/hours/{hour}", get(hour))
         .route("/v1/summary", get(summary))
         .route("/v1/top", get(top::top))
+        .route("/v1/attention", get(attention::attention))
         .route("/v1/series", get(series::series))
         .with_state(query.clone())
         .merge(export::routes(query.clone()))
@@ -166,7 +168,7 @@ fn app_path(path: PathOf<AppPath>) -> Result<Option<String>, Problem> {
 
 #[derive(OpenApi)]
 #[openapi(
-    paths(apps, hours, hour, summary, top::top, series::series),
+    paths(apps, hours, hour, summary, top::top, series::series, attention::attention),
     components(schemas(HourResponse, HoursResponse, SummaryResponse, AppsResponse, request::ConsistencyName)),
     tags((name = "query", description = "Querying response time statistics"))
 )]
@@ -293,6 +295,7 @@ async fn summary(
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let (before, range) = range.with_earlier(given.compare.as_deref())?;
         let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let measures = measures.with_histogram(given.histogram.as_deref())?;
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let ask = async |window| {
@@ -305,7 +308,8 @@ async fn summary(
             let (compared, mut change) = (before.as_ref().map(|before| before.period(window)), None);
             if let Some(period) = compared.clone() {
                 let (earlier, ..) = query.summary(&app, period, &filter, &consistency).await?;
-                change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup));
+                let span_ratio = before.as_ref().map_or(1.0, |before| range.span_ratio(before, window));
+                change = (earlier.hours > 0).then(|| measures.compare(&earlier.rollup, &summary.rollup, span_ratio));
                 has_overflow |= earlier.has_overflow;
             }
             let Times { from, to } = Times::from(&range.period(window));

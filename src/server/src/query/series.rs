@@ -25,6 +25,9 @@ use serde::Deserialize;
 use std::time::Duration;
 use utoipa::IntoParams;
 
+/// Enough for a day in minutes. A histogram takes about 2 kB, and at most 15 kB.
+const HISTOGRAMS_MAX: usize = 1500;
+
 /// The parameters of a series.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -50,6 +53,10 @@ pub struct SeriesParameters {
     /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
     /// that write.
     pub after: Option<String>,
+    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it. The range can then have
+    /// up to 1500 steps.
+    #[param(value_type = Option<bool>)]
+    pub histogram: Option<String>,
 }
 
 /// Returns a time series of one app, or of several apps merged.
@@ -76,6 +83,10 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let range = range.or_last(Duration::from_hours(24)).or_until_now();
         let step = step(&query, given.step.as_deref().unwrap_or("hour"))?;
         let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let measures = measures.with_histogram(given.histogram.as_deref())?;
+        if measures.has_histogram {
+            check_step_count(&query, &range, step, "histogram", HISTOGRAMS_MAX)?;
+        }
         let filter = shared.filter.parse()?;
         let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
         let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
@@ -102,6 +113,23 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
 /// Reads `step`, which the cluster's settings must support.
 pub fn step(query: &Query, text: &str) -> Result<Step, InvalidParameter> {
     Step::parse(text, query.conditions().window(), query.conditions().minutes_from())
+}
+
+/// Rejects `parameter` if the range has more than `max` steps.
+pub fn check_step_count(
+    query: &Query,
+    range: &TimeRange,
+    step: Step,
+    parameter: &'static str,
+    max: usize,
+) -> Result<(), InvalidParameter> {
+    let window = query.conditions().window();
+    let resolution = step.resolution_of_minutes(window).unwrap_or(Resolution::from(window));
+    if range.steps(step, resolution).is_ok_and(|(periods, _)| periods.0.len() <= max) {
+        return Ok(());
+    }
+    let reason = format!("the result would have more than {max} points: use a longer step or a shorter time range");
+    Err(InvalidParameter::new(parameter, reason))
 }
 
 /// The apps that `app_id`, or `prefix` and `contains`, select of those that the caller's key is for.

@@ -257,11 +257,12 @@ mod tests {
         for (path, last) in [
             ("/v1/hours/{hour}", "q consistency after If-None-Match outcome"),
             ("/v1/hours", "q consistency after If-None-Match outcome"),
-            ("/v1/summary", "tz below apdex slo compare q consistency after If-None-Match route outcome"),
-            ("/v1/series", "step q below apdex slo consistency after If-None-Match route outcome"),
+            ("/v1/summary", "tz below apdex slo compare q consistency after If-None-Match histogram route outcome"),
+            ("/v1/series", "step q below apdex slo consistency after If-None-Match histogram route outcome"),
             (
                 "/v1/top",
-                "q below apdex slo compare curve consistency after If-None-Match app_id group_by route outcome",
+                "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \
+                 route outcome",
             ),
             ("/v1/export", "step q below apdex slo consistency after group_by route outcome"),
         ] {

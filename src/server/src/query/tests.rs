@@ -1,5 +1,6 @@
 //! Answers and refusals as clients see them, through the router.
 
+mod attention;
 mod breakdowns;
 mod limits;
 mod scans;

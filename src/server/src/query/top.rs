@@ -4,7 +4,7 @@ use super::consistency;
 use super::csv::Shape;
 use super::limited::Limited;
 use super::respond::{Exchange, to_problem};
-use super::series::apps;
+use super::series::{self, apps};
 use super::shared::{Common, With};
 use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
@@ -15,10 +15,10 @@ use hourmark_model::domain::{AppId, Resolution, Route, Statistic};
 use hourmark_model::format::{AppFilter, RouteFilter, SeriesRollups, Spans};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
-use hourmark_query::error::Error;
+use hourmark_query::error::{Error, InvalidParameter};
 use hourmark_query::request;
 use hourmark_query::request::measures::Measures;
-use hourmark_query::request::time_range::{TimeRange, Times};
+use hourmark_query::request::time_range::{Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName};
 use hourmark_query::response::AsOf;
 use hourmark_query::response::overview::{TopApp, TopResponse, TopRoute};
@@ -33,14 +33,21 @@ use utoipa::IntoParams;
 // The descriptions of the parameters name these numbers.
 const APPS_DEFAULT: usize = 10;
 const APPS_MAX: usize = 1000;
-/// The curve of each app takes a request to a leader.
-const CURVES_MAX: usize = 200;
+/// The curve of each app takes a request to a leader, and its histograms take up to 30 kB.
+const DETAILED_APPS_MAX: usize = 200;
+const CURVE_STEPS_MAX: usize = 400;
 
 /// The curves may take as long as the ranking itself.
 const CURVES_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// A statistic for each hour, by app and route.
-type Curves = BTreeMap<(AppId, Option<Route>), Vec<Option<f64>>>;
+/// The curves of the ranked series.
+#[derive(Default)]
+struct Curves {
+    /// What they cover; `None` if the query has no `curve`.
+    times: Option<Times>,
+    /// A statistic for each step, by app and route.
+    values: BTreeMap<(AppId, Option<Route>), Vec<Option<f64>>>,
+}
 
 /// The parameters of a ranking.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
@@ -59,7 +66,8 @@ pub struct TopParameters {
     /// The sort order: `desc` or `asc`. By default, the worst app comes first, and names are in ascending order.
     #[param(pattern = "^(asc|desc)$")]
     pub order: Option<String>,
-    /// The number of apps or routes to return, at most 200 with `curve`. Use `/v1/export` to get all of them.
+    /// The number of apps or routes to return, at most 200 with `curve` or `histogram`. Use `/v1/export` to get all
+    /// of them.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 10)]
     pub limit: Option<String>,
     /// Exclude apps or routes with fewer events in the time range from the ranking.
@@ -68,10 +76,11 @@ pub struct TopParameters {
     /// Up to 32 quantiles from 0 to 1, separated by commas. Default: `0.5,0.9,0.95,0.99`.
     #[param(example = "0.5,0.99")]
     pub q: Option<String>,
-    /// Compare with the same time range one `hour`, `day` or `week` earlier.
-    #[param(pattern = "^(hour|day|week)$")]
+    /// Compare with the same time range one `hour`, `day` or `week` earlier, or with the `previous` range of equal length.
+    #[param(pattern = "^(previous|hour|day|week)$")]
     pub compare: Option<String>,
-    /// Add this statistic to each app or route, for each of the 24 hours up to the end of the time range.
+    /// Add this statistic to each app or route, for each of the 24 hours up to the end of the time range, or
+    /// for each `curve_step`.
     #[param(example = "p95")]
     pub curve: Option<String>,
     /// The read consistency: `linearizable` (default) or `local`.
@@ -85,6 +94,12 @@ pub struct TopParameters {
     /// With `route`, rank the routes of the app `app_id` instead of apps.
     #[param(pattern = "^route$")]
     pub group_by: Option<String>,
+    /// Make `curve` cover the time range itself, in up to 400 steps of this length. See `step` of `/v1/series`.
+    #[param(pattern = "^(1m|5m|15m|hour|day|week|month)$")]
+    pub curve_step: Option<String>,
+    /// Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.
+    #[param(value_type = Option<bool>)]
+    pub histogram: Option<String>,
 }
 
 /// A ranking that was asked for.
@@ -98,6 +113,7 @@ struct Top {
     ranking: Ranking,
     measures: Measures,
     curve: Option<Criterion>,
+    curve_step: Option<Step>,
     consistency: Consistency,
 }
 
@@ -135,7 +151,8 @@ impl Top {
         let With { shared, others: given } = parameters;
         let range = TimeRange::parse(&shared.range, query.conditions().now())?;
         let (before, range) = range.or_last(Duration::from_hours(1)).with_earlier(given.compare.as_deref())?;
-        let mut measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let measures = Measures::parse(given.q.as_deref(), &shared.measures, &query.settings().sketch)?;
+        let mut measures = measures.with_histogram(given.histogram.as_deref())?;
         let ranking = ranking(&given, &measures)?;
         // What the apps are ordered by is to be seen.
         if let Some(Criterion::Latency(Statistic::Quantile(quantile))) = ranking.figure
@@ -145,6 +162,7 @@ impl Top {
             measures.quantiles.push(quantile);
         }
         let curve = given.curve.as_deref().map(|name| measures.parse_criterion("curve", name)).transpose()?;
+        let curve_step = curve_step(query, &given, &range)?;
         let consistency = consistency(query, given.consistency.as_deref(), given.after.as_deref())?;
         let filter = shared.filter.parse()?;
         let is_by_route = request::parse_group_by(given.group_by.as_deref(), &filter)? == RouteFilter::Each;
@@ -153,7 +171,7 @@ impl Top {
         }
         let routes_of = given.app_id.clone().filter(|_| is_by_route);
         let apps = apps(caller, given.app_id, given.prefix, given.contains)?;
-        Ok(Top { apps, routes_of, filter, before, range, ranking, measures, curve, consistency })
+        Ok(Top { apps, routes_of, filter, before, range, ranking, measures, curve, curve_step, consistency })
     }
 
     async fn execute(
@@ -180,15 +198,15 @@ impl Top {
 
     fn response(&self, found: &Accumulator, mut curves: Curves, window: Resolution) -> TopResponse {
         let (now, measures) = (self.ranking.period, &self.measures);
-        let change =
-            |before: Option<_>, current: Option<_>| Some(measures.compare(before.filter(|_| now > 0)?, current?));
+        let span_ratio = self.before.as_ref().map(|before| self.range.span_ratio(before, window));
+        let change = |before: Option<_>, current: Option<_>| Some(measures.compare(before?, current?, span_ratio?));
         let mut apps = Vec::new();
         let mut routes = Vec::new();
         for series in &found.series {
             let Some(rollup) = series.of(now) else { continue };
             let measured = measures.of(rollup);
             let change = change(series.of(0), Some(rollup));
-            let curve = curves.remove(&curve_key(series));
+            let curve = curves.values.remove(&curve_key(series));
             match &series.route {
                 Some(route) => routes.push(TopRoute { route: route.to_string(), measured, change, curve }),
                 None => apps.push(TopApp { app_id: series.app.to_string(), measured, change, curve }),
@@ -197,7 +215,6 @@ impl Top {
         let is_by_route = self.routes_of.is_some();
         // The routes on later pages of the scan may have events that arrived after the total was read.
         let count_without_route = found.total(now).map_or(0, |total| total.count().saturating_sub(found.route_events));
-        let day = self.range.last_day().hours();
         TopResponse {
             times: Times::from(&self.range.period(window)),
             app_count: if is_by_route { 0 } else { found.series_count },
@@ -210,20 +227,44 @@ impl Top {
             total: found.total(now).map(|total| measures.of(total)),
             change: change(found.total(0), found.total(now)),
             compared: self.before.as_ref().map(|before| Times::from(&before.period(window))),
-            curves: self.curve.map(|_| Times { from: day.start.to_string(), to: day.end.to_string() }),
+            curves: curves.times,
             cut: self.range.cut_with(self.before.as_ref(), window),
             as_of: None,
         }
     }
 
     /// Returns a curve for each ranked series, or none at all.
-    ///
+    async fn curves(&self, query: &Query, ranked: &[SeriesRollups]) -> Result<Curves, Error> {
+        let Some(criterion) = self.curve else { return Ok(Curves::default()) };
+        let Some(step) = self.curve_step else {
+            let periods = self.range.last_day();
+            let day = periods.hours();
+            let times = Times { from: day.start.to_string(), to: day.end.to_string() };
+            return self.read_curves(query, ranked, criterion, periods, times).await;
+        };
+        let read = |covered: TimeRange, window: Resolution| async move {
+            let (periods, _) = covered.steps(step, window)?;
+            self.read_curves(query, ranked, criterion, periods, Times::from(&covered.period(window))).await
+        };
+        let range = self.range.clone().or_until_now();
+        query.in_steps(&range, step, read).await.map_err(|error| match error {
+            Error::InvalidParameter(invalid) => Error::InvalidParameter(as_curve_step(invalid)),
+            other => other,
+        })
+    }
+
     /// One scan reads all routes of an app. Their rollups would not fit into the memory of a query, so each page is reduced to the
     /// values of the ranked series as it arrives.
-    async fn curves(&self, query: &Query, ranked: &[SeriesRollups]) -> Result<Curves, Error> {
-        let Some(criterion) = self.curve else { return Ok(Curves::new()) };
-        let periods = self.range.last_day();
-        let mut curves: Curves = ranked.iter().map(|series| (curve_key(series), vec![None; periods.0.len()])).collect();
+    async fn read_curves(
+        &self,
+        query: &Query,
+        ranked: &[SeriesRollups],
+        criterion: Criterion,
+        periods: Spans,
+        times: Times,
+    ) -> Result<Curves, Error> {
+        let values = ranked.iter().map(|series| (curve_key(series), vec![None; periods.0.len()])).collect();
+        let mut curves = Curves { times: Some(times), values };
         let mut named: Vec<AppFilter> = ranked.iter().map(|series| AppFilter::named(&series.app)).collect();
         named.dedup();
         let mut pages = query.pages(self.scan(named, periods, Reduction::Apps), &self.consistency).await?;
@@ -231,9 +272,9 @@ impl Top {
             let sketch = query.settings().sketch.clone();
             let add = move || {
                 for series in &page.series {
-                    let Some(curve) = curves.get_mut(&curve_key(series)) else { continue };
-                    for (hour, value) in curve.iter_mut().enumerate() {
-                        *value = series.of(hour).and_then(|rollup| criterion.of(rollup, &sketch));
+                    let Some(curve) = curves.values.get_mut(&curve_key(series)) else { continue };
+                    for (place, value) in curve.iter_mut().enumerate() {
+                        *value = series.of(place).and_then(|rollup| criterion.of(rollup, &sketch));
                     }
                 }
                 curves
@@ -248,11 +289,26 @@ fn curve_key(series: &SeriesRollups) -> (AppId, Option<Route>) {
     (series.app.clone(), series.route.clone())
 }
 
+fn curve_step(query: &Query, given: &TopParameters, range: &TimeRange) -> Result<Option<Step>, InvalidParameter> {
+    let Some(text) = given.curve_step.as_deref() else { return Ok(None) };
+    if given.curve.is_none() {
+        return Err(InvalidParameter::new("curve_step", "requires `curve`, such as curve=p95"));
+    }
+    let step = series::step(query, text).map_err(as_curve_step)?;
+    series::check_step_count(query, &range.clone().or_until_now(), step, "curve_step", CURVE_STEPS_MAX)?;
+    Ok(Some(step))
+}
+
+/// Adapts an error about the parameter `step` of a series.
+fn as_curve_step(invalid: InvalidParameter) -> InvalidParameter {
+    InvalidParameter::new("curve_step", invalid.reason.replace("step=", "curve_step="))
+}
+
 fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Problem> {
     let by = given.by.as_deref().unwrap_or("p99");
     let changed = by.strip_suffix("_change");
     if changed.is_some() && given.compare.is_none() {
-        return Err(Problem::bad_parameter("by", "ranking by change requires `compare`: hour, day or week"));
+        return Err(Problem::bad_parameter("by", "ranking by change requires `compare`: previous, hour, day or week"));
     }
     let figure = (by != "name").then(|| measures.parse_criterion("by", changed.unwrap_or(by))).transpose()?;
     let is_ascending = match given.order.as_deref() {
@@ -262,7 +318,7 @@ fn ranking(given: &TopParameters, measures: &Measures) -> Result<Ranking, Proble
     };
     let count_min = given.count_min.as_deref().map_or(Some(1), |text| text.parse().ok());
     let count_min = count_min.filter(|count| (1..=1_000_000_000).contains(count));
-    let apps_max = if given.curve.is_some() { CURVES_MAX } else { APPS_MAX };
+    let apps_max = if given.curve.is_some() || measures.has_histogram { DETAILED_APPS_MAX } else { APPS_MAX };
     Ok(Ranking {
         period: usize::from(given.compare.is_some()),
         figure,

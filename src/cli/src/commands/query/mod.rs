@@ -50,7 +50,8 @@ pub struct Arguments {
     /// 15m for older data requires `hourmark settings --window 15m` [default: hour]
     #[arg(long, value_enum)]
     step: Option<Step>,
-    /// Compare the total with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
+    /// Compare the total with the previous range of equal length, or with the same range an hour, a day or a week earlier. The default
+    /// range is then the last hour, day or week
     #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
     #[command(flatten)]

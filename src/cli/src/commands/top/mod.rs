@@ -1,5 +1,6 @@
 //! `hourmark top`: ranks apps, or the routes of an app, by a statistic or by how it has changed.
 
+mod attention;
 mod show;
 
 use crate::failure::{Exit, Failure, Outcome};
@@ -27,6 +28,8 @@ const CURVES_MAX: u16 = 200;
 Examples:
   # The slowest apps of the last hour, by p99
   hourmark top
+  # Apps that are failing, silent, or slower than usual
+  hourmark top --attention
   # Apps that got slower this week
   hourmark top --compare week --by p95_change
   # The routes of one app that failed most in the last 15 minutes
@@ -41,13 +44,20 @@ Examples:
 A change is shown as `same` if it is within the error bounds of the two estimates. Use --count-min to hide apps with too few \
 events for a stable result. Tables round values and omit columns that do not fit, whereas JSON and CSV are complete.
 
-The exit code is 3 if there are no events in the range.")]
+The exit code is 3 if there are no events in the range. With --attention, it is 0 whether or not any app needs attention.")]
 pub struct Arguments {
+    /// List the apps that are failing, silent, or slower than usual. With --to, show the list as it was at that time
+    #[arg(long, conflicts_with_all = [
+        "by", "compare", "order", "count_min", "last", "from", "since", "group_by", "route", "outcome", "quantiles",
+        "below", "slo", "apdex",
+    ])]
+    attention: bool,
     /// Rank by count, sum, average (or avg), min, median, max, a percentile such as p95, error_rate, error_count, below, apdex or
     /// name. With --compare, add _change to rank by the change: p95_change
     #[arg(long, value_name = "STATISTIC", default_value = "p99", value_parser = statistic)]
     by: String,
-    /// Compare with the same range an hour, a day or a week earlier. The default range is then the last hour, day or week
+    /// Compare with the previous range of equal length, or with the same range an hour, a day or a week earlier. The default
+    /// range is then the last hour, day or week
     #[arg(long, value_enum, value_name = "PERIOD")]
     compare: Option<Compare>,
     /// Number of apps or routes to show, up to 1000
@@ -107,6 +117,11 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
+    if arguments.attention {
+        let own =
+            vec![("app_id", app.clone()), ("at", range.to()), ("tz", range.zone()), ("limit", Some(limit.to_string()))];
+        return attention::run(&asker, [own, selection.parameters()].concat(), format, &clock).await;
+    }
     let shown = by.strip_suffix("_change").unwrap_or(by);
     let shown = if Statistic::named(shown).is_some() { shown } else { "p99" };
     let has_curves = format == Format::Table && screen.has_charts && *limit <= CURVES_MAX && compare.is_none();

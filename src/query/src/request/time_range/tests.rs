@@ -121,6 +121,24 @@ fn a_window_is_on_both_sides_of_a_comparison_only_if_the_ranges_overlap() {
 }
 
 #[test]
+fn a_comparison_knows_how_much_of_each_range_has_passed() {
+    for (query, compare, window, earlier, ratio) in [
+        ("last=1h", "week", Resolution::Hour, "10-21T22:00 10-22T00:00", 70.0 / 120.0),
+        ("last=1h", "previous", Resolution::Hour, "10-28T20:00 10-28T22:00", 70.0 / 120.0),
+        ("last=15m", "previous", Resolution::Minute, "10-28T22:40 10-28T22:55", 1.0),
+        ("from=2026-10-20&to=2026-10-23", "previous", Resolution::Hour, "10-17T00:00 10-20T00:00", 1.0),
+        ("from=2026-10-28T23&to=2026-10-30", "day", Resolution::Minute, "10-27T23:00 10-27T23:10", 1.0),
+        ("from=2026-10-28T23&to=2026-10-30", "previous", Resolution::Quarter, "10-28T22:45 10-28T23:00", 10.0 / 15.0),
+        ("from=2026-11-01&to=2026-11-02", "day", Resolution::Hour, "10-31T00:00 11-01T00:00", 1.0),
+    ] {
+        let (before, now) = range(query).unwrap().with_earlier(Some(compare)).unwrap();
+        let before = before.unwrap();
+        assert_eq!(short(&before.period(window)), earlier, "{query} {compare}");
+        assert_eq!(now.span_ratio(&before, window), ratio, "{query} {compare}");
+    }
+}
+
+#[test]
 fn a_cut_of_the_earlier_range_alone_is_told() {
     let day = range("from=2026-10-05&to=2026-10-06&tz=Australia/Lord_Howe").unwrap();
     let (before, day) = day.with_earlier(Some("day")).unwrap();

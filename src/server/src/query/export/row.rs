@@ -43,7 +43,7 @@ impl Cell<'_> {
 impl<'a> Row<'a> {
     /// The names of its cells. They are those of the other answers as CSV.
     pub fn names(&self) -> Vec<String> {
-        let Measured { numbers, below, apdex, slo } = &self.measured;
+        let Measured { numbers, below, apdex, slo, .. } = &self.measured;
         let always = ["app_id", "from", "to", "count", "late", "average_ms", "min_ms", "max_ms", "median_ms", "sum_ms"];
         let mut names = always.map(str::to_owned).to_vec();
         names.extend(numbers.quantiles.iter().map(|quantile| format!("q{}", quantile.q)));
@@ -57,7 +57,7 @@ impl<'a> Row<'a> {
 
     /// Its values.
     pub fn cells(&self) -> Vec<Cell<'a>> {
-        let Measured { numbers, below, apdex, slo } = &self.measured;
+        let Measured { numbers, below, apdex, slo, .. } = &self.measured;
         let mut cells = vec![Cell::Text(self.app), Cell::Time(self.period.start), Cell::Time(self.period.end)];
         cells.extend([numbers.count, numbers.late].map(Cell::Count));
         cells.extend(

@@ -157,7 +157,7 @@ async fn apps_without_outcomes_rank_last_by_errors() {
         assert!(top.get("routes").is_none() && top.get("overflowed").is_none());
     }
     let summary = json_of(&fake, "/v1/apps/shop/summary?last=1h&compare=hour").await;
-    assert_eq!(summary["change"]["error_rate"], json!({"ratio": null, "direction": "higher"}));
+    assert_eq!(summary["change"]["error_rate"], json!({"ratio": null, "direction": "higher", "is_significant": false}));
 }
 
 #[tokio::test]
@@ -350,5 +350,44 @@ async fn fields_that_can_be_null_are_described_as_such() {
         [("error_count", "integer"), ("error_rate", "number"), ("outcome_count", "integer"), ("statuses", "object")]
     {
         assert_eq!(properties[name]["type"], json!([kind, "null"]), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn curves_follow_the_range_in_the_requested_steps() {
+    let top = json_of(&fake(), "/v1/top?last=15m&app_id=shop&curve=max&curve_step=5m").await;
+    assert_eq!(top["apps"][0]["curve"], json!([null, 4.0, 50.0]));
+    assert_eq!(top["curves"], json!({"from": "2026-11-22T20:15:00Z", "to": "2026-11-22T20:30:00Z"}));
+}
+
+#[tokio::test]
+async fn histograms_are_added_on_request() {
+    let fake = fake();
+    for (path, numbers) in [("summary", ""), ("top", "/apps/0"), ("top", "/total"), ("series", "/points/0")] {
+        let path = format!("/v1/{path}?app_id=good&last=1h");
+        assert_eq!(json_of(&fake, &path).await.pointer(numbers).unwrap().get("histogram"), None);
+        let response = json_of(&fake, &format!("{path}&histogram=true")).await;
+        let histogram = &response.pointer(numbers).unwrap()["histogram"];
+        assert_eq!(each(histogram, "count"), json!([1]), "{path}");
+        let bounds = ["low_ms", "high_ms"].map(|name| histogram[0][name].as_f64().unwrap().round());
+        assert_eq!(bounds, [19.0, 23.0], "{path}");
+    }
+}
+
+#[tokio::test]
+async fn invalid_or_too_many_curves_and_histograms_are_rejected() {
+    let router = fake().router();
+    for (path, parameter) in [
+        ("top?curve_step=1m", "curve_step"),
+        ("top?curve=p95&curve_step=2m", "curve_step"),
+        ("top?curve=p95&curve_step=1m&last=401m", "curve_step"),
+        ("top?histogram=true&limit=201", "limit"),
+        ("series?histogram=yes", "histogram"),
+        ("series?histogram=true&step=1m&last=1501m", "histogram"),
+        ("export?histogram=true", "histogram"),
+    ] {
+        let seen = ask(&router, &format!("/v1/{path}")).await;
+        assert_eq!(seen.status, 400, "{path}");
+        assert!(seen.json()["detail"].as_str().unwrap().contains(parameter), "{path}: {seen:?}");
     }
 }

@@ -93,6 +93,27 @@ async fn a_change_is_told_from_what_lies_within_the_bounds() {
 }
 
 #[tokio::test]
+async fn steady_traffic_and_few_events_are_no_significant_change() {
+    let fake = fake();
+    for hour in [HOUR - WEEK - 1, HOUR - WEEK, HOUR - 3, HOUR - 2] {
+        record(&fake, hour, &[("steady", &[10; 400]), ("worse", &[10; 400]), ("rare", &[10])]);
+    }
+    record(&fake, HOUR - 1, &[("steady", &[10; 400]), ("worse", &[60; 100]), ("rare", &[60])]);
+    record(&fake, HOUR, &[("steady", &[10; 200]), ("worse", &[60; 50])]);
+    for compare in ["week", "previous"] {
+        let top = answer(&fake, &format!("/v1/top?last=1h&by=name&compare={compare}")).await;
+        for (place, (app, is_significant)) in [("rare", false), ("steady", false), ("worse", true)].iter().enumerate() {
+            let summary = answer(&fake, &format!("/v1/apps/{app}/summary?last=1h&compare={compare}")).await;
+            assert_eq!(summary["change"], top["apps"][place]["change"]);
+            for statistic in ["count", "median"] {
+                assert_eq!(summary["change"][statistic]["is_significant"], *is_significant, "{app} {statistic}");
+            }
+        }
+        assert_eq!(top["apps"][1]["change"]["count"]["ratio"], 1.0, "90 minutes are compared with 120");
+    }
+}
+
+#[tokio::test]
 async fn shares_apdex_and_the_error_budget_are_those_of_the_events() {
     let fake = fake();
     record(

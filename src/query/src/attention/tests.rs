@@ -1,0 +1,215 @@
+//! Replays incidents and steady traffic with seeded noise.
+
+use super::*;
+use crate::testing::{Fake, app};
+use hourmark_model::domain::{Details, Event, Hour, Outcome, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::format::SeriesRollups;
+use std::f64::consts::TAU;
+use std::ops::Range;
+
+/// 2026-11-22T20:00.
+const EVENING: u32 = 498_716 * 60;
+const DAY: u32 = 24 * 60;
+
+/// The routes of an app, each with its events per minute and its median in ms.
+const ROUTES: [(&str, u32, f64); 3] = [("/list", 15, 200.0), ("/item", 10, 80.0), ("/quick", 5, 10.0)];
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    /// Returns a number above 0 and below 1.
+    fn uniform(&mut self) -> f64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((mixed >> 12) as f64 + 0.5) / (1_u64 << 52) as f64
+    }
+
+    fn log_normal(&mut self, sigma: f64) -> f64 {
+        (sigma * (-2.0 * self.uniform().ln()).sqrt() * (TAU * self.uniform()).cos()).exp()
+    }
+
+    /// Returns a response time with a heavy tail, and an outcome.
+    fn request(&mut self, median_ms: f64, error_rate: f64) -> (ResponseTime, Outcome) {
+        let tail = if self.uniform() < 0.01 { 10.0 } else { 1.0 };
+        let ms = median_ms * tail * self.log_normal(0.5);
+        let (ms, status) = if self.uniform() < error_rate { (2.0, 500) } else { (ms, 200) };
+        (ResponseTime((ms * 1e6) as u64), Outcome::new(Some(status), None))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Traffic {
+    Normal,
+    SlowRoute,
+    Failing,
+}
+
+fn cluster() -> Fake {
+    let mut fake = Fake::new(2);
+    fake.minutes_from = Some(Hour(0));
+    fake
+}
+
+fn send(fake: &Fake, app_id: &str, minutes: Range<u32>, traffic: Traffic) {
+    let mut random = Random(u64::from(minutes.start));
+    for minute in minutes {
+        for (route, count, median_ms) in ROUTES {
+            let factor = if traffic == Traffic::SlowRoute && route == "/quick" { 6.0 } else { 1.0 };
+            let error_rate = if traffic == Traffic::Failing { 0.6 } else { 0.01 };
+            for _ in 0..count {
+                let (response_time, outcome) = random.request(median_ms * factor, error_rate);
+                let details = Details { route, outcome, ..Details::default() };
+                fake.record_event(&Event { app_id, time: Minute(minute).start(), response_time, details });
+            }
+        }
+    }
+}
+
+/// Sends these minutes a week earlier and a day earlier.
+fn send_history(fake: &Fake, app_id: &str, minutes: Range<u32>) {
+    for ago in [7 * DAY, DAY] {
+        send(fake, app_id, minutes.start - ago..minutes.end - ago, Traffic::Normal);
+    }
+}
+
+async fn check(fake: &Fake, minute: u32) -> AttentionResponse {
+    let all = crate::scan::filters(None, "", "");
+    fake.query().attention(all, Minute(minute).start(), 20, &Consistency::Linearizable).await.unwrap().0
+}
+
+fn names(response: &AttentionResponse) -> Vec<(&str, AttentionProblem)> {
+    response.apps.iter().map(|entry| (entry.app_id.as_str(), entry.problem)).collect()
+}
+
+const INCIDENTS: [(&str, AttentionProblem); 3] =
+    [("cart", AttentionProblem::Failing), ("mail", AttentionProblem::Silent), ("checkout", AttentionProblem::Slower)];
+
+/// Returns a cluster with history in which the [`INCIDENTS`] last for these minutes.
+fn with_incidents(minutes: Range<u32>) -> Fake {
+    let fake = cluster();
+    for app_id in ["cart", "mail", "checkout", "steady"] {
+        send_history(&fake, app_id, minutes.end - 30..minutes.end + 30);
+        send(&fake, app_id, minutes.start - 80..minutes.start, Traffic::Normal);
+    }
+    send(&fake, "cart", minutes.clone(), Traffic::Failing);
+    send(&fake, "checkout", minutes.clone(), Traffic::SlowRoute);
+    send(&fake, "steady", minutes, Traffic::Normal);
+    fake
+}
+
+#[tokio::test]
+async fn incidents_are_listed_within_three_minutes_and_leave_when_they_end() {
+    for start in [EVENING - 1, EVENING + 30] {
+        let fake = with_incidents(start..start + 3);
+        assert!(check(&fake, start).await.apps.is_empty());
+        let response = check(&fake, start + 3).await;
+        assert_eq!(names(&response), INCIDENTS);
+        assert_eq!((response.app_count, response.flagged_count, response.all_silent), (4, 3, false));
+        let since = Minute(start).to_string();
+        assert!(response.apps.iter().all(|entry| entry.since == since && !entry.began_earlier), "{response:?}");
+        let routes: Vec<_> = response.apps.iter().map(|entry| (entry.route.as_deref(), entry.of_route)).collect();
+        assert_eq!(routes[1..], [(Some("/list"), false), (Some("/quick"), true)]);
+        assert_eq!((response.apps[0].current.count, routes[0].0.is_some()), (90, true));
+        for app_id in ["cart", "mail", "checkout", "steady"] {
+            send(&fake, app_id, start + 3..start + 6, Traffic::Normal);
+        }
+        assert!(check(&fake, start + 6).await.apps.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn incidents_stay_listed_for_hours_but_not_forever() {
+    let fake = with_incidents(EVENING..EVENING + 150);
+    let response = check(&fake, EVENING + 150).await;
+    assert_eq!(names(&response), INCIDENTS);
+    assert!(response.apps.iter().all(|entry| entry.began_earlier), "{response:?}");
+    assert!(check(&fake, EVENING + 155).await.all_silent);
+    assert!(check(&fake, EVENING + 150 + DAY).await.apps.is_empty());
+}
+
+#[tokio::test]
+async fn the_usual_count_of_a_silent_app_covers_the_whole_silence() {
+    let fake = cluster();
+    send(&fake, "mail", EVENING - 60..EVENING + 1, Traffic::Normal);
+    for minutes in [3, 20, 75] {
+        let response = check(&fake, EVENING + 1 + minutes).await;
+        assert_eq!(response.apps[0].usual.map(|usual| usual.count), Some(30 * u64::from(minutes)));
+    }
+}
+
+#[tokio::test]
+async fn cron_jobs_office_hours_and_load_tests_are_not_silent() {
+    let fake = cluster();
+    for minute in (EVENING - 120..EVENING + 60).step_by(10) {
+        send_history(&fake, "cron", minute..minute + 1);
+        send(&fake, "cron", minute..minute + 1, Traffic::Normal);
+    }
+    send_history(&fake, "office", EVENING - 60..EVENING + 20);
+    send(&fake, "office", EVENING - 60..EVENING + 20, Traffic::Normal);
+    send(&fake, "load-test", EVENING + 10..EVENING + 20, Traffic::Normal);
+    for minute in [23, 29, 39, 59] {
+        assert!(check(&fake, EVENING + minute).await.apps.is_empty(), "{minute}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_app_is_compared_with_its_first_minutes() {
+    let fake = cluster();
+    send(&fake, "checkout", EVENING..EVENING + 45, Traffic::Normal);
+    send(&fake, "checkout", EVENING + 45..EVENING + 50, Traffic::SlowRoute);
+    send(&fake, "cart", EVENING + 45..EVENING + 50, Traffic::Failing);
+    send(&fake, "cart", EVENING + 45..EVENING + 50, Traffic::Failing);
+    let response = check(&fake, EVENING + 50).await;
+    assert_eq!(names(&response), [INCIDENTS[0], INCIDENTS[2]]);
+    assert_eq!(response.apps[0].usual, None);
+}
+
+/// Returns a day of minutes with a daily cycle, and with a rate, a speed and an error rate that vary from minute to minute.
+fn noisy_day(random: &mut Random, rate: f64, sketch: &SketchConfig) -> Vec<Rollup> {
+    let mut wobble = 1.0_f64;
+    let minute = |minute: u32| {
+        let load = 1.0 + 0.6 * (TAU * f64::from(minute) / f64::from(DAY)).sin();
+        wobble = wobble.powf(0.8) * random.log_normal(0.08);
+        let error_rate = 0.02 * random.log_normal(0.3);
+        let mut rollup = Rollup::default();
+        let mut arrivals = rate * load * random.log_normal(0.2) + random.uniform().ln();
+        while arrivals > 0.0 {
+            let (time, outcome) = random.request(100.0 * wobble * load.powf(0.3), error_rate);
+            rollup.record_with(outcome, std::iter::once(time), 0, sketch);
+            arrivals += random.uniform().ln();
+        }
+        rollup
+    };
+    (0..DAY).map(minute).collect()
+}
+
+#[test]
+fn steady_noisy_traffic_is_not_flagged_in_any_minute_of_a_week() {
+    let sketch = SketchConfig::default();
+    let mut random = Random(1);
+    let midnight = EVENING - 20 * 60;
+    // Each day of the week has another rate. Only the three days that a check reads are generated.
+    for rate in [0.05, 0.3, 1.0, 3.0, 10.0, 30.0, 60.0] {
+        let days = [(); 3].map(|()| noisy_day(&mut random, rate, &sketch));
+        let mut merged: BTreeMap<(usize, Minute), Rollup> = BTreeMap::new();
+        for minute in midnight..midnight + DAY {
+            let windows = Windows::new(Minute(minute).start()).unwrap();
+            let mut rollups = Vec::new();
+            for (place, period) in windows.spans.0.iter().enumerate() {
+                let rollup = merged.entry((place, period.start)).or_insert_with(|| {
+                    let mut rollup = Rollup::default();
+                    for minute in period.start.0..period.end.0 {
+                        rollup.merge_whole(&days[place.min(2)][(minute % DAY) as usize], &sketch);
+                    }
+                    rollup
+                });
+                rollups.extend((rollup.count() > 0).then(|| (place, rollup.clone())));
+            }
+            let series = SeriesRollups { app: app("steady"), route: None, rollups };
+            let check = Check { series: &series, windows: &windows, sketch: &sketch };
+            assert_eq!(check.finding(), None, "{rate} events a minute, at {}", Minute(minute));
+        }
+    }
+}

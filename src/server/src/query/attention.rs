@@ -1,0 +1,80 @@
+//! `GET /v1/attention`: lists the apps that are failing, silent, or slower than usual.
+
+use super::consistency;
+use super::csv::Shape;
+use super::limited::Limited;
+use super::respond::{Exchange, to_problem};
+use super::series::apps;
+use crate::access::Caller;
+use crate::http::{Problem, read_parameters};
+use axum::http::{HeaderMap, Uri};
+use axum::response::Response;
+use hourmark_query::attention::{APPS_MAX, AttentionResponse};
+use hourmark_query::cache::responses::SerializedResponse;
+use hourmark_query::request::time_range::TimeRange;
+use hourmark_query::request::{self, Consistency, ConsistencyName};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// The description of `limit` names this number.
+const APPS_DEFAULT: usize = 20;
+
+/// The parameters of the list.
+#[derive(Debug, Default, Clone, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct AttentionParameters {
+    /// Filter apps by name prefix.
+    pub prefix: Option<String>,
+    /// Filter apps by a substring of the name, ignoring the case of ASCII letters.
+    pub contains: Option<String>,
+    /// Select only this app.
+    pub app_id: Option<String>,
+    /// Return the list as it was at this time. Accepts RFC 3339, `YYYY-MM-DDThh:mm`, or a relative time such as `-1h`.
+    /// The default is now, which also replaces a time in the future.
+    #[param(example = "2026-11-22T20:30")]
+    pub at: Option<String>,
+    /// The time zone of `at`, if that has no offset. Default: `UTC`.
+    #[param(example = "Europe/Paris")]
+    pub tz: Option<String>,
+    /// The number of apps to return.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000, default = 20)]
+    pub limit: Option<String>,
+    /// The read consistency: `linearizable` (default) or `local`.
+    #[param(value_type = Option<ConsistencyName>)]
+    pub consistency: Option<String>,
+    /// The `token` from the response to a write. With `consistency=local`, the query waits until the result includes
+    /// that write.
+    pub after: Option<String>,
+}
+
+/// Lists the apps that are failing, silent, or slower than usual.
+///
+/// The last minutes of each app are compared with the previous hour, and with the same time yesterday and last week.
+#[utoipa::path(
+    get,
+    path = "/v1/attention",
+    tag = "query",
+    params(AttentionParameters),
+    responses(
+        (status = 200, description = "The apps that need attention", body = AttentionResponse),
+        (status = 304, description = "The result has not changed since the `ETag` in `If-None-Match`"),
+        (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "`unavailable`: there is no majority, or the query timed out", body = Problem, content_type = "application/problem+json")
+    )
+)]
+pub async fn attention(Limited(query): Limited, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    let exchange = Exchange::begin(&query, &headers);
+    let response = async {
+        let given: AttentionParameters = read_parameters(&uri)?;
+        let now = query.conditions().now();
+        let at = TimeRange::parse_time("at", given.at.as_deref().unwrap_or("now"), given.tz, now)?.min(now);
+        let limit = request::parse_limit(given.limit.as_deref(), APPS_DEFAULT, APPS_MAX)?;
+        let consistency = consistency(&query, given.consistency.as_deref(), given.after.as_deref())?;
+        let apps = apps(&caller, given.app_id, given.prefix, given.contains)?;
+        let (list, as_of) = query.attention(apps, at, limit, &consistency).await.map_err(|error| to_problem(&error))?;
+        let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
+        exchange.respond(SerializedResponse::of(&list), Shape::Attention, as_of.as_ref()).await
+    };
+    exchange.finish(response.await)
+}
