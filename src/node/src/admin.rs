@@ -31,6 +31,8 @@ pub struct NodeSource {
     pub settings: ClusterSettings,
     /// Knows what is open to the network.
     pub exposure: Exposure,
+    /// The dashboard's notice.
+    pub notice: Option<String>,
     /// Tells how much disk space is used.
     pub environment: Environment,
 }
@@ -70,6 +72,10 @@ impl Source for NodeSource {
 
     fn security(&self) -> SecurityResponse {
         self.exposure.answer()
+    }
+
+    fn notice(&self) -> Option<String> {
+        self.notice.clone()
     }
 
     async fn disk_used_bytes(&self) -> Option<u64> {

@@ -15,7 +15,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// From so long before a certificate's end the log says so, once a day.
 const WARNED_BEFORE: Duration = Duration::from_hours(30 * 24);
 
-/// Reads a file that a setting names. It is outside of the data directory, and so of the node's environment.
+/// Reads a file that the operator provides, such as a certificate. It may be outside of the node's environment.
 pub type ReadFile = Arc<dyn Fn(&str) -> io::Result<Vec<u8>> + Send + Sync>;
 
 /// The name of a setting, and the path in it.

@@ -17,6 +17,7 @@ mod feature_level;
 mod freshness;
 mod host;
 mod housekeeping;
+mod notice;
 mod outcomes;
 mod partition;
 #[cfg(feature = "planted-bugs")]
@@ -25,6 +26,7 @@ mod reads;
 mod settings;
 
 pub use certificates::ReadFile;
+pub use notice::NOTICE_FILE;
 
 use admin::NodeSource;
 use append::ClusterAppend;
@@ -210,6 +212,7 @@ impl Node {
             store: store.clone(),
             settings,
             exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
+            notice: notice::read(&config.data_dir, &read_file),
             environment: environment.clone(),
         };
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);

@@ -19,6 +19,11 @@ pub trait Source: Send + Sync + 'static {
     /// What protects this node.
     fn security(&self) -> SecurityResponse;
 
+    /// Returns the text that the dashboard shows in its header, if there is one.
+    fn notice(&self) -> Option<String> {
+        None
+    }
+
     /// Disk space of this node, in bytes, if it can be determined.
     async fn disk_used_bytes(&self) -> Option<u64>;
 

@@ -1,6 +1,7 @@
 //! Joins the sources in `page/` into one document.
 //!
-//! One, because a closed cluster gives a browser nothing but its refusal of `/` until the page has asked for a key.
+//! With authentication, a browser gets nothing but the 401 response to `/` until the user has signed in, so that response must hold the
+//! whole page.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,29 +10,44 @@ use cluster::SecretHash;
 const FRAME: &str = include_str!("page/index.html");
 
 const STYLES: &[&str] = &[
-    include_str!("page/frame.css"),
-    include_str!("page/parts.css"),
-    include_str!("page/chart.css"),
-    include_str!("page/screens.css"),
+    include_str!("page/vendor/uPlot.min.css"),
+    include_str!("page/styles/layout.css"),
+    include_str!("page/styles/widgets.css"),
+    include_str!("page/styles/charts.css"),
+    include_str!("page/styles/panels.css"),
+    include_str!("page/styles/screens.css"),
 ];
 
-/// Each after those that it imports. They become one module: an import takes one line, and no two top-level names are equal.
+/// The scripts, each after those that it imports. They become one module, so an import must fit on one line, and top-level names must
+/// be unique across files.
 const MODULES: &[&str] = &[
-    include_str!("page/dom.js"),
-    include_str!("page/place.js"),
-    include_str!("page/format.js"),
+    include_str!("page/vendor/uPlot.iife.min.js"),
+    include_str!("page/components/dom.js"),
+    include_str!("page/components/format.js"),
+    include_str!("page/components/timeline.js"),
+    include_str!("page/components/widgets.js"),
+    include_str!("page/components/statistics.js"),
+    include_str!("page/components/plot.js"),
+    include_str!("page/components/charts.js"),
+    include_str!("page/components/distribution.js"),
+    include_str!("page/components/outcomes.js"),
+    include_str!("page/components/attention.js"),
+    include_str!("page/components/ranking.js"),
+    include_str!("page/state.js"),
     include_str!("page/api.js"),
-    include_str!("page/figures.js"),
-    include_str!("page/parts.js"),
+    include_str!("page/extent.js"),
+    include_str!("page/sources.js"),
+    include_str!("page/notices.js"),
+    include_str!("page/download.js"),
+    include_str!("page/upload.js"),
     include_str!("page/controls.js"),
-    include_str!("page/chart.js"),
-    include_str!("page/nothing.js"),
-    include_str!("page/apps.js"),
-    include_str!("page/changes.js"),
-    include_str!("page/app.js"),
-    include_str!("page/cluster.js"),
-    include_str!("page/login.js"),
-    include_str!("page/frame.js"),
+    include_str!("page/table.js"),
+    include_str!("page/views/empty.js"),
+    include_str!("page/views/overview.js"),
+    include_str!("page/views/detail.js"),
+    include_str!("page/views/cluster.js"),
+    include_str!("page/views/login.js"),
+    include_str!("page/header.js"),
     include_str!("page/main.js"),
 ];
 
@@ -90,8 +106,12 @@ mod tests {
 
     #[test]
     fn every_source_is_in_the_page() {
-        for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/dashboard/page")).unwrap() {
-            let path = entry.unwrap().path();
+        let mut paths = vec![std::path::PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src/dashboard/page"))];
+        while let Some(path) = paths.pop() {
+            if path.is_dir() {
+                paths.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+                continue;
+            }
             let text = std::fs::read_to_string(&path).unwrap();
             let is_served = path.extension().is_some_and(|extension| extension == "js" || extension == "css");
             assert_eq!(MODULES.iter().chain(STYLES).any(|source| *source == text), is_served, "{}", path.display());

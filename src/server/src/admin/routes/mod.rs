@@ -29,6 +29,7 @@ use state::{Admin, RETRY_AFTER};
 use std::num::ParseIntError;
 use std::str::FromStr;
 use std::sync::Arc;
+use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{OpenApi, ToSchema};
 
 /// Limit for the quarantined entries of an answer.
@@ -47,7 +48,20 @@ pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
         .route("/v1/nodes/{id}", delete(nodes::remove))
         .route("/v1/nodes/{id}/drain", put(nodes::drain).delete(nodes::undrain))
         .with_state(Admin { source, metrics });
-    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+    Endpoints { routes, openapi: description(), shortcut: None }
+}
+
+/// Describes the routes, including the field that [`ClusterWithNotice`] adds.
+fn description() -> utoipa::openapi::OpenApi {
+    let mut openapi = Api::openapi();
+    let schema = openapi.components.as_mut().and_then(|components| components.schemas.get_mut("ClusterAnswer"));
+    if let Some(RefOr::T(Schema::Object(cluster))) = schema {
+        let text = "A label for the dashboard: the first line of `notice.txt` in the responding node's data directory. \
+                    Absent if there is no such file.";
+        let notice = ObjectBuilder::new().schema_type(Type::String).description(Some(text));
+        cluster.properties.insert("notice".to_owned(), notice.into());
+    }
+    openapi
 }
 
 #[derive(OpenApi)]
@@ -65,6 +79,15 @@ struct StateResponse {
     /// `ok` or `ready`.
     #[schema(example = "ok")]
     status: &'static str,
+}
+
+/// The response of `/v1/cluster`. [`ClusterResponse`] cannot gain a field, because programs may construct it.
+#[derive(Serialize)]
+struct ClusterWithNotice {
+    #[serde(flatten)]
+    cluster: ClusterResponse,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    notice: Option<String>,
 }
 
 /// Checks whether the process is running.
@@ -94,7 +117,7 @@ async fn readiness(State(admin): State<Admin>) -> Result<Json<StateResponse>, Pr
 #[utoipa::path(get, path = "/v1/cluster", tag = "operation", responses(
     (status = 200, description = "Nodes, partitions and settings", body = ClusterResponse)
 ))]
-async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
+async fn cluster(State(admin): State<Admin>) -> Json<ClusterWithNotice> {
     let status = admin.source.status();
     let progress = join_all(status.partitions.iter().map(|partition| admin.source.progress(partition.id))).await;
     let partitions = status.partitions.into_iter().zip(progress).map(|(status, progress)| partition(status, progress));
@@ -108,7 +131,7 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
         feature_level: node.build.as_ref().map(|build| build.feature_level),
         version: node.build.map(|build| build.version),
     });
-    Json(ClusterResponse {
+    let cluster = ClusterResponse {
         cluster_id: status.cluster_id.to_string(),
         node_id: status.node.0,
         feature_level: Some(status.feature_level),
@@ -117,7 +140,8 @@ async fn cluster(State(admin): State<Admin>) -> Json<ClusterResponse> {
         settings: admin.source.settings(),
         disk_used_bytes: admin.source.disk_used_bytes().await,
         security: admin.source.security(),
-    })
+    };
+    Json(ClusterWithNotice { cluster, notice: admin.source.notice() })
 }
 
 fn partition(status: PartitionStatus, progress: Option<Progress>) -> PartitionResponse {

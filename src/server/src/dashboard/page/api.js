@@ -1,20 +1,24 @@
-// Asks the node, with the key if there is one. Without a majority it asks for what the node has itself.
+// Sends requests to the node, with the API key if there is one. Without a majority, queries fall back to the node's local data.
 
-/** Several clusters may stand behind one proxy. */
+/** Several clusters may be behind one proxy. */
 const KEY_ITEM = `hourmark-key:${location.pathname}`;
-const ANSWER_MS_MAX = 60_000;
+const RESPONSE_MS_MAX = 60_000;
+/** These are codes and not statuses, because a proxy's 401 is not about an API key. */
+const KEY_ERROR_CODES = ["key_required", "unknown_key", "key_expired", "not_allowed"];
 
-/** An answer other than 200, or with status 0 none at all. */
-export class Refusal extends Error {
+/** An error response. The status is 0 if there was no response. */
+export class ApiError extends Error {
   /** @param {number} status @param {string} code @param {string} detail */
   constructor(status, code, detail) {
     super(detail);
     this.status = status;
     this.code = code;
+    this.needsKey = KEY_ERROR_CODES.includes(code);
+    this.isTransient = status === 0 || status === 429 || status >= 500;
   }
 }
 
-/** A browser may forbid storage; the key then lasts as long as the page. @template T @param {() => T} use */
+/** A browser may forbid storage. The key then lasts as long as the page. @template T @param {() => T} use */
 function withStorage(use) {
   try {
     return use();
@@ -25,79 +29,99 @@ function withStorage(use) {
 
 export const session = {
   key: withStorage(() => sessionStorage.getItem(KEY_ITEM) ?? localStorage.getItem(KEY_ITEM)) ?? "",
-  /** Whether answers come from this node's own replicas, which may be behind. */
+  /** Whether queries read this node's own replicas, which may be behind. */
   isLocal: false,
-  isProbing: false,
+  /** How far the node's clock is ahead of the browser's. */
+  clockOffsetMs: 0,
 };
 
-/** @param {string} key the empty one forgets it @param {boolean} outlastsTab */
-export function keepKey(key, outlastsTab) {
+/** @param {string} key an empty key signs out @param {"tab" | "device"} scope */
+export function storeKey(key, scope = "tab") {
   session.key = key;
   withStorage(() => {
     [sessionStorage, localStorage].forEach(storage => storage.removeItem(KEY_ITEM));
-    if (key) (outlastsTab ? localStorage : sessionStorage).setItem(KEY_ITEM, key);
+    if (key) (scope === "device" ? localStorage : sessionStorage).setItem(KEY_ITEM, key);
   });
 }
 
-/** Where the node is for this browser. Without a login in the address, which `fetch` would refuse. */
-export function server() {
+/** Returns the node's URL, without the credentials that `fetch` would reject. */
+export function serverUrl() {
   return new URL(".", location.origin + location.pathname);
 }
 
-/** @param {string} path @param {Question} question @param {AbortSignal} [signal] @returns {Promise<any>} */
-export async function get(path, question, signal) {
-  const url = new URL(path, server());
-  Object.entries(question)
-    .filter(([, value]) => value !== "")
-    .forEach(([name, value]) => url.searchParams.set(name, String(value)));
-  // With `X-Requested-With` the node's 401 does not open the browser's dialog.
-  const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch" });
-  if (session.key) headers.set("Authorization", `Bearer ${session.key}`);
-  const limits = [AbortSignal.timeout(ANSWER_MS_MAX), ...(signal ? [signal] : [])];
-  const response = await fetch(url, { headers, signal: AbortSignal.any(limits) }).catch(() => undefined);
-  const body = await response?.json().catch(() => undefined);
-  signal?.throwIfAborted();
-  if (!response) throw new Refusal(0, "", "the node is not responding");
-  if (response.ok && body) return body;
-  throw new Refusal(response.status, body?.code ?? "", body?.detail ?? `unexpected HTTP ${response.status} response; check your proxy`);
+/** Returns the time on the node. A wrong clock in the browser must not distort rates. */
+export function serverNow() {
+  return Date.now() + session.clockOffsetMs;
 }
 
-/** A question about response times. @param {string} path @param {Question} question @param {AbortSignal} signal */
-export async function ask(path, question, signal) {
+/**
+ * Sends a request and returns the successful response.
+ * @param {string} path @param {Params} params empty values are omitted @param {RequestInit} init
+ * @throws {ApiError}
+ */
+export async function request(path, params, init) {
+  const url = new URL(path, serverUrl());
+  for (const [name, value] of Object.entries(params)) {
+    if (value !== "" && value !== undefined) url.searchParams.set(name, String(value));
+  }
+  // With `X-Requested-With`, the node's 401 does not open the browser's login dialog.
+  const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch", ...init.headers });
+  if (session.key) headers.set("Authorization", `Bearer ${session.key}`);
+  const signal = AbortSignal.any([AbortSignal.timeout(RESPONSE_MS_MAX), ...(init.signal ? [init.signal] : [])]);
+  const response = await fetch(url, { ...init, headers, signal }).catch(() => undefined);
+  init.signal?.throwIfAborted();
+  if (!response) throw new ApiError(0, "", "the node is not responding");
+  // The header has whole seconds, so a small offset is only rounding.
+  const offsetMs = Date.parse(response.headers.get("Date") ?? "") - Date.now();
+  session.clockOffsetMs = Math.abs(offsetMs) > 3000 ? offsetMs : 0;
+  if (response.ok) return response;
+  const problem = await response.json().catch(() => undefined);
+  const detail = problem?.detail ?? `unexpected HTTP ${response.status} response; check your proxy`;
+  throw new ApiError(response.status, problem?.code ?? "", problem?.errors?.[0] ? `${detail} (${problem.errors[0].message})` : detail);
+}
+
+/** @param {string} path @param {Params} params @param {AbortSignal} [signal] @returns {Promise<any>} */
+export async function get(path, params, signal) {
+  const response = await request(path, params, { signal });
+  const body = await response.json().catch(() => undefined);
+  signal?.throwIfAborted();
+  if (!body) throw new ApiError(0, "", "the response is incomplete or not JSON; check your proxy");
+  return body;
+}
+
+/**
+ * Runs a query, on local data if the cluster cannot confirm it.
+ * @param {string} path
+ * @param {Params} params
+ * @param {AbortSignal} [signal]
+ */
+export async function query(path, params, signal) {
   if (!session.isLocal) {
     try {
-      return await get(path, question, signal);
+      return await get(path, params, signal);
     } catch (error) {
-      if (!(error instanceof Refusal && error.code === "unavailable")) throw error;
+      if (!(error instanceof ApiError && error.code === "unavailable")) throw error;
       session.isLocal = true;
     }
   }
-  probe();
-  return get(path, { ...question, consistency: "local" }, signal);
+  return get(path, { ...params, consistency: "local" }, signal);
 }
 
-/** Finds out on the side whether the majority is back: a question that waits for it in vain takes seconds. */
-function probe() {
-  if (session.isProbing) return;
-  session.isProbing = true;
-  get("v1/apps", { limit: 1 })
-    // Beside nodes that are not updated there is a majority, and still no confirmed answer over many apps.
+/** Checks with cheap queries whether linearizable reads work. */
+export function hasMajority() {
+  // During an upgrade, a majority is not enough for a query over many apps.
+  return get("v1/apps", { limit: 1 })
     .then(() => get("v1/top", { prefix: "~", limit: 1 }))
     .then(
-      () => {
-        session.isLocal = false;
-      },
-      () => {},
-    )
-    .finally(() => {
-      session.isProbing = false;
-    });
+      () => true,
+      () => false,
+    );
 }
 
-/** No answer instead of a refusal with this status. @template T @param {number} status @param {Promise<T>} answer */
-export function unless(status, answer) {
-  return answer.catch(error => {
-    if (error instanceof Refusal && error.status === status) return undefined;
+/** Turns an error with this status into `undefined`. @template T @param {number} status @param {Promise<T>} response */
+export function unless(status, response) {
+  return response.catch(error => {
+    if (error instanceof ApiError && error.status === status) return undefined;
     throw error;
   });
 }

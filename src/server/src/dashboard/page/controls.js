@@ -1,83 +1,150 @@
-// The controls that choose a range of time and search for apps.
+// The controls of the time range and of the charts.
 
-import { byId, h } from "./dom.js";
-import { endOfDay, isoDate } from "./format.js";
-import { icon, segments } from "./parts.js";
-import { HOUR, RANGES, go, here, link, rangeOf, until } from "./place.js";
+import { h } from "./components/dom.js";
+import { DAY, HOUR, MINUTE, elapsed, localTime, moment, parseLocalTime, spanOf, spanText, timeZone } from "./components/format.js";
+import { icon } from "./components/widgets.js";
+import { setNotice } from "./notices.js";
+import { LOCAL_ZONE, RANGES, absoluteRange, go, link, rangeName, relativeRange, selectedSpan, widen, zoomedOut } from "./state.js";
 
-/** So long after a letter the search waits for the next. */
-const TYPING_MS = 150;
+const QUICK_RANGES = ["15m", "1h", "6h", "24h", "7d"];
 
-let typing = 0;
+/** @param {SubmitEvent} event */
+function applyRange(event) {
+  event.preventDefault();
+  const [fromField, toField] = /** @type {HTMLFormElement} */ (event.target).querySelectorAll("input");
+  const span = { from: parseLocalTime(fromField.value), to: parseLocalTime(toField.value) };
+  if (span.from < span.to) return go(absoluteRange(span));
+  toField.setCustomValidity("The end must be after the start.");
+  toField.reportValidity();
+  toField.form?.addEventListener("input", () => toField.setCustomValidity(""), { once: true });
+}
 
-// The field is left alone while it has the focus, but the back button has to reach it.
-addEventListener("hashchange", () => {
-  const field = /** @type {HTMLInputElement} */ (byId("search"));
-  if (!typing && field.value.trim() !== here().search) field.value = here().search;
-});
+/** @param {State} state @param {string} name @param {string} label */
+function rangeLink(state, name, label) {
+  return h(
+    "a",
+    { href: link({ range: name, from: "", to: "" }), "aria-current": !state.from && name === rangeName(state) && "true" },
+    label,
+  );
+}
 
-/** @param {Place} place @param {string[]} ranges */
-export function rangeControls(place, ranges = Object.keys(RANGES)) {
-  const chosen = rangeOf(place);
-  const end = place.until ? Date.parse(place.until) : Math.ceil(Date.now() / HOUR) * HOUR;
-  const step = (/** @type {number} */ steps) => link({ until: until(end + steps * RANGES[chosen].ms) });
-  const pick = (/** @type {{target: HTMLInputElement}} */ { target }) => {
-    if (target.validity.valid) go({ until: target.value && until(endOfDay(target.value)) });
-  };
-  return [
-    segments(
-      "Time range",
-      ranges.map(range => [range, { range }, range === chosen]),
+/** @param {string} label @param {number} ms */
+function timeField(label, ms) {
+  const limits = { required: true, min: "1970-01-02T00:00", max: "2261-12-30T00:00" };
+  return h("label", {}, label, h("input.control", { type: "datetime-local", ...limits, value: localTime(ms).slice(0, 16) }));
+}
+
+/** @param {State} state */
+function rangeMenu(state) {
+  const span = selectedSpan(state);
+  return h(
+    "details.picker",
+    {},
+    h(
+      "summary",
+      { title: "Choose a time range" },
+      icon("clock"),
+      h("span", {}, state.from ? spanText(span) : `Last ${RANGES[rangeName(state)].words}`),
+      icon("down"),
     ),
     h(
-      "div.segments.steps",
-      { role: "group", "aria-label": "End of the time range" },
-      h("a", { href: step(-1), "aria-label": "Earlier", title: "Earlier" }, icon("earlier")),
-      h("input", { type: "date", "aria-label": "End date", min: "1970-01-02", max: "2261-12-31", value: isoDate(end - 1), onchange: pick }),
+      "div.menu",
+      {},
+      h("form", { onsubmit: applyRange }, timeField("From", span.from), timeField("To", span.to), h("button.button", {}, "Apply")),
       h(
-        "a",
-        {
-          href: Boolean(place.until) && step(1),
-          role: "link",
-          "aria-disabled": !place.until && "true",
-          "aria-label": "Later",
-          title: "Later",
-        },
-        icon("later"),
+        "div.ranges",
+        {},
+        Object.entries(RANGES).map(([name, { words }]) => rangeLink(state, name, `Last ${words}`)),
       ),
-      h("a.now", { href: link({ until: "" }), "aria-current": !place.until && "true" }, place.until ? "Now" : "Live"),
+    ),
+  );
+}
+
+/** Without a clipboard, as on plain HTTP, the link opens instead, which puts it in the address bar. @param {MouseEvent} event */
+function copyLink(event) {
+  if (!navigator.clipboard) return;
+  event.preventDefault();
+  const { href } = /** @type {HTMLAnchorElement} */ (event.currentTarget);
+  navigator.clipboard.writeText(href).then(
+    () => setNotice("action", "Copied a link to this view with a fixed time range.", "good"),
+    () => location.assign(href),
+  );
+}
+
+/** @param {string} label @param {string | false} href @param {Child} sign */
+function iconLink(label, href, sign) {
+  return h("a.square", { href, role: "link", "aria-disabled": !href && "true", "aria-label": label, title: label }, sign);
+}
+
+/** @param {State} state */
+export function timeControls(state) {
+  const { from, to } = selectedSpan(state);
+  const length = to - from;
+  const later = to + length >= Date.now() ? relativeRange(length) : absoluteRange({ from: to, to: to + length });
+  return [
+    h(
+      "div.segments.wider",
+      { role: "group", "aria-label": "Common time ranges" },
+      QUICK_RANGES.map(name => rangeLink(state, name, name)),
+    ),
+    h(
+      "div.segments.time",
+      { role: "group", "aria-label": "Time range" },
+      iconLink("Earlier", link(absoluteRange({ from: from - length, to: from })), icon("left")),
+      rangeMenu(state),
+      iconLink("Later", Boolean(state.from) && link(later), icon("right")),
+      iconLink("Zoom out", link(zoomedOut(state)), icon("zoomOut")),
+    ),
+    h(
+      "a.control.wide",
+      {
+        href: link(absoluteRange({ from, to })),
+        "aria-label": "Copy link",
+        title: "Copy a link with a fixed time range",
+        onclick: copyLink,
+      },
+      icon("link"),
     ),
   ];
 }
 
-/** @param {Place} place */
-export function searchField(place) {
-  const search = (/** @type {{target: HTMLInputElement}} */ { target }) => {
-    clearTimeout(typing);
-    typing = setTimeout(() => {
-      typing = 0;
-      const { app, view, search } = here();
-      const address = link({ search: target.value.trim(), app: "", view: view === "changes" ? view : "" });
-      // One step back leaves the search, not its last letter.
-      if (search && !app && view !== "cluster") location.replace(address);
-      else location.assign(address);
-    }, TYPING_MS);
+/**
+ * Says which time the numbers cover.
+ * @param {State} state
+ * @param {RangeResponse | undefined} response
+ * @param {SeriesResult | undefined} series
+ */
+export function coverage(state, response, series) {
+  const selected = selectedSpan(state);
+  const span = response ? spanOf(response) : selected;
+  const isRounded = state.from ? span.from !== selected.from || span.to !== selected.to : response?.cut;
+  const other = timeZone() === LOCAL_ZONE ? "UTC" : LOCAL_ZONE;
+  return [
+    state.from ? spanText(span) : `${moment(span.from)} – now`,
+    " · ",
+    other === timeZone()
+      ? other
+      : h("a", { href: link({ tz: other === LOCAL_ZONE ? "" : other }), title: `Show times in ${other}` }, timeZone()),
+    isRounded && ` · rounded to ${response?.cut?.window === "15m" ? "15 minutes" : "whole hours"}`,
+    series && ` · ${series.timeline.stepMs === DAY ? "1 day" : elapsed(series.timeline.stepMs)} steps`,
+    series?.isHourly && " (no minutes for this range)",
+  ];
+}
+
+/** @param {State} state @param {Timeline | undefined} timeline @returns {ChartOptions} */
+export function chartOptions(state, timeline) {
+  return {
+    isLog: state.scale === "log",
+    onZoom: span => {
+      const { from, to } = widen(span, Math.min(timeline?.stepMs ?? MINUTE, HOUR));
+      go(absoluteRange({ from: Math.min(from, to - 2 * MINUTE), to }));
+    },
+    onZoomOut: () => go(zoomedOut(state)),
   };
-  return h(
-    "label.search",
-    {},
-    icon("search"),
-    h("input", {
-      id: "search",
-      type: "search",
-      placeholder: "Search apps",
-      "aria-label": "Search apps",
-      autocomplete: "off",
-      spellcheck: "false",
-      maxlength: 200,
-      value: place.search,
-      oninput: search,
-    }),
-    h("kbd", { "aria-hidden": "true" }, "/"),
-  );
+}
+
+/** @param {State} state */
+export function scaleToggle(state) {
+  const toggle = () => go({ scale: state.scale ? "" : "log" });
+  return h("button.toggle", { "aria-pressed": String(Boolean(state.scale)), title: "Logarithmic scale", onclick: toggle }, "Log");
 }

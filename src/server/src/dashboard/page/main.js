@@ -1,143 +1,251 @@
-// Shows the view that the address names, and keeps it fresh.
+// Loads the view that the URL names, renders each part as it arrives, and keeps the view up to date.
 
-import { Refusal, keepKey, session } from "./api.js";
-import { appView } from "./app.js";
-import { appsView } from "./apps.js";
-import { changesView } from "./changes.js";
-import { askCluster, clusterView } from "./cluster.js";
-import { byId, fill, h } from "./dom.js";
-import { moment } from "./format.js";
-import { drawFrame, drawNotices } from "./frame.js";
-import { loginForm } from "./login.js";
-import { message } from "./parts.js";
-import { go, here, link } from "./place.js";
+import { ApiError, hasMajority, session, storeKey } from "./api.js";
+import { byId, fill, h } from "./components/dom.js";
+import { MINUTE, moment, sentence, setTimeZone } from "./components/format.js";
+import { message } from "./components/widgets.js";
+import { renderHeader, syncSearchField } from "./header.js";
+import { setNotice } from "./notices.js";
+import { LOCAL_ZONE, currentState, go, link } from "./state.js";
+import { handleDrag } from "./upload.js";
+import { clusterView, fetchCluster, healthOf } from "./views/cluster.js";
+import { detailView } from "./views/detail.js";
+import { loginForm } from "./views/login.js";
+import { overviewView } from "./views/overview.js";
 
 const REFRESH_MS = 5000;
 const RETRY_MS = 2000;
-/** The pause is so many times as long as the answers took: a page on a wall must not keep a large cluster busy. */
+/** The pause is this many times as long as the queries took, so that a wall display cannot keep a large cluster busy. */
 const PAUSE_FACTOR = 10;
 const PAUSE_MS_MAX = 120_000;
-/** By code and not by status: the 401 of a proxy in front is not about a key. */
-const KEY_REFUSALS = ["key_required", "unknown_key", "key_expired", "not_allowed"];
+/** The results of this many sources are kept, so that sorting and the back button need not wait for the rest. */
+const RESULTS_MAX = 24;
 
-const content = byId("content");
-let loading = new AbortController();
-let timer = 0;
-let tookBefore = 0;
-/** The address whose numbers are shown, and when they came. @type {{address: string, at: number} | undefined} */
-let drawn;
-/** @type {ClusterAnswer | undefined} */
+const main = byId("main");
+/** By the key of the source, oldest first. @type {Map<string, {value: unknown, at: number}>} */
+const results = new Map();
+/** Where the user left each URL. @type {Map<string, {top: number, href: string | null | undefined}>} */
+const positions = new Map();
+/** The round of queries in flight. @type {AbortController | undefined} */
+let round;
+let refreshTimer = 0;
+let healthTimer = 0;
+let previousRoundMs = 0;
+/** Identifies what is on screen. Another subject starts at the top of the page. @type {string | undefined} */
+let shownSubject;
+let shownHash = location.hash;
+/** @type {ClusterResponse | undefined} */
 let knownCluster;
 
-/** @param {Place} place */
-function viewOf(place) {
-  if (place.app) return appView;
-  return { changes: changesView, cluster: clusterView }[place.view] ?? appsView;
+/** @param {State} state @returns {View<any>} */
+function viewOf(state) {
+  if (state.app) return detailView;
+  return state.view ? clusterView : overviewView;
 }
 
-/** @param {Child} children @param {string} subject tells one page from another, on which reading begins anew */
-function show(children, subject) {
-  const isOther = content.dataset.subject !== subject;
-  if (isOther) content.replaceChildren();
-  fill(content, children);
-  if (isOther && content.dataset.subject !== undefined && document.activeElement?.id !== "search") {
-    content.focus({ preventScroll: true });
-    scrollTo(0, 0);
+/** @param {State} state */
+function sourcesOf(state) {
+  return Object.entries(viewOf(state).sources(state)).map(([name, { key, load }]) => ({ name, key: JSON.stringify(key), load }));
+}
+
+/** @param {Child} heading @param {Child} content @param {string} subject */
+function show(heading, content, subject) {
+  const isNew = shownSubject !== subject;
+  if (isNew) byId("content").replaceChildren();
+  fill(byId("heading"), heading);
+  fill(byId("content"), content);
+  if (isNew && shownSubject !== undefined) {
+    const position = positions.get(location.hash);
+    const row = [...byId("content").querySelectorAll("a")].find(anchor => anchor.getAttribute("href") === position?.href);
+    if (document.activeElement?.id !== "search" || currentState().app) (row ?? main).focus({ preventScroll: true });
+    scrollTo(0, position?.top ?? 0);
   }
-  content.dataset.subject = subject;
-  content.removeAttribute("aria-busy");
+  shownSubject = subject;
 }
 
-/** @param {Refusal} refusal */
-function askForKey(refusal) {
-  drawn = undefined;
-  drawNotices("");
-  show(loginForm(sentence(refusal.message), refresh), "login");
-  keepKey("", false);
+/** @param {"all" | "heading"} extent until a new result arrives, the old content is better than placeholders */
+function render(extent = "all") {
+  const state = currentState();
+  const view = viewOf(state);
+  const sources = sourcesOf(state);
+  const data = Object.fromEntries(sources.map(({ name, key }) => [name, results.get(key)?.value]));
+  const isLoading = sources.some(({ key }) => !results.has(key));
+  const subject = JSON.stringify([state.view, state.app, state.route]);
+  const keepsContent = extent === "heading" && isLoading && subject === shownSubject;
+  if (keepsContent) fill(byId("heading"), view.heading(state, data));
+  else show(view.heading(state, data), view.content(state, data), subject);
+  byId("content").classList.toggle("stale", keepsContent);
+  main.ariaBusy = String(isLoading);
+}
+
+function showOutage() {
+  if (!session.isLocal) return setNotice("outage", "");
+  const leaderless = knownCluster?.partitions.filter(partition => partition.leader === null) ?? [];
+  const scope = leaderless.length === knownCluster?.partitions.length ? "" : "for some apps ";
+  const cause =
+    knownCluster && leaderless.length
+      ? `${healthOf(knownCluster).text}: new events ${scope}are not accepted`
+      : "Up-to-date results are unavailable";
+  setNotice("outage", `${cause}. Showing this node's local data, which may be missing the latest events.`, "warn");
+}
+
+/** @param {Child} content @param {string} subject */
+function showInstead(content, subject) {
+  setNotice("outage", "");
+  show(null, content, subject);
+  byId("content").classList.remove("stale");
+  main.ariaBusy = "false";
+}
+
+/** @param {ApiError} error */
+function showLogin(error) {
+  results.clear();
+  knownCluster = undefined;
+  showInstead(loginForm(sentence(error.message), reload), "login");
+  storeKey("");
   const field = /** @type {HTMLInputElement} */ (byId("key"));
   field.focus();
   field.select();
 }
 
-/** @param {string} detail */
-function sentence(detail) {
-  return `${detail.charAt(0).toUpperCase()}${detail.slice(1)}${/[.?!]$/.test(detail) ? "" : "."}`;
-}
-
-/** @param {Refusal} refusal */
-function showTrouble(refusal) {
-  const isTransient = refusal.status === 0 || refusal.status >= 500;
-  if (isTransient && drawn?.address === location.hash) {
-    return drawNotices(`${sentence(refusal.message)} Showing data from ${moment(drawn.at)}.`);
+/** @param {ApiError} error */
+function showError(error) {
+  const times = sourcesOf(currentState()).flatMap(({ name, key }) => (name === "attention" ? [] : (results.get(key)?.at ?? [])));
+  if (error.isTransient && times.length) {
+    return setNotice(
+      "outage",
+      `${sentence(error.message)} Showing data from ${moment(Math.floor(Math.min(...times) / MINUTE) * MINUTE)}.`,
+      "bad",
+    );
   }
-  drawn = undefined;
-  drawNotices("");
-  const title = refusal.code === "not_ready" ? "The node is starting" : isTransient ? "Data unavailable" : "Cannot show this view";
-  const way = isTransient
+  const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
+  const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
-    : h("a.button", { href: link({ app: "", search: "", until: "" }) }, "Show all apps");
-  show(message("alert", title, h("p", {}, sentence(refusal.message)), way), "trouble");
+    : h("a.button", { href: link({ app: "", route: "", search: "", from: "", to: "" }) }, "Show all apps");
+  showInstead(message("alert", title, h("p", {}, sentence(error.message)), advice), "error");
 }
 
-/** @param {ClusterAnswer | undefined} cluster */
+/**
+ * Uses the quicker of the last two rounds, because a round that an election delayed says nothing about the load.
+ * @param {number} roundMs
+ */
+function pauseAfter(roundMs) {
+  const workMs = Math.min(roundMs, previousRoundMs);
+  previousRoundMs = roundMs;
+  return Math.min(Math.max(REFRESH_MS, PAUSE_FACTOR * workMs), PAUSE_MS_MAX);
+}
+
+/** @param {string} key @param {unknown} value */
+function storeResult(key, value) {
+  results.delete(key);
+  results.set(key, { value, at: Date.now() });
+  if (results.size > RESULTS_MAX) results.delete([...results.keys()][0]);
+  // An error stays until a whole round succeeds. Otherwise each retry would flash the parts that work.
+  if (shownSubject !== "error") render();
+}
+
+/** @param {number} reuseMs results that are younger are not loaded again */
+async function refresh(reuseMs = 0) {
+  clearTimeout(refreshTimer);
+  round?.abort();
+  round = new AbortController();
+  const { signal } = round;
+  const began = performance.now();
+  const due = sourcesOf(currentState()).filter(({ key }) => !reuseMs || Date.now() - (results.get(key)?.at ?? 0) >= reuseMs);
+  const outcomes = await Promise.allSettled(
+    due.map(async ({ key, load }) => {
+      // A preliminary result is only better than none.
+      const value = await load(signal, preliminary => results.has(key) || storeResult(key, preliminary));
+      signal.throwIfAborted();
+      storeResult(key, value);
+      if (session.isLocal) showOutage();
+    }),
+  );
+  if (signal.aborted) return;
+  round = undefined;
+  const errors = outcomes.flatMap(outcome => (outcome.status === "rejected" ? [outcome.reason] : []));
+  const error = errors.find(one => !(one instanceof ApiError) || one.needsKey) ?? errors[0];
+  if (error?.needsKey) return showLogin(error);
+  refreshTimer = setTimeout(() => document.hidden || refresh(), error ? RETRY_MS : pauseAfter(performance.now() - began));
+  if (!error && shownSubject === "error") render();
+  if (!error) return showOutage();
+  if (!(error instanceof ApiError)) throw error;
+  showError(error);
+}
+
+/** @param {ClusterResponse | undefined} cluster */
 function isLeaderless(cluster) {
   return cluster?.partitions.some(partition => partition.leader === null);
 }
 
-/** The state of the cluster is in the bar of every view, and none waits for it. @param {AbortSignal} signal */
-async function refreshHealth(signal) {
-  const cluster = await askCluster(signal).catch(() => undefined);
-  if (signal.aborted) return;
+/** Has its own timer, so that slow queries delay neither the news of an outage nor the news of its end. */
+async function watchHealth() {
+  clearTimeout(healthTimer);
+  const cluster = await fetchCluster(AbortSignal.timeout(REFRESH_MS)).catch(() => undefined);
   const hasLostLeader = isLeaderless(cluster) && !isLeaderless(knownCluster);
   knownCluster = cluster;
-  drawFrame(here(), cluster);
-  // The question that is under way would wait for its deadline.
+  renderHeader(currentState(), cluster);
+  if (shownSubject === "login") return;
   if (hasLostLeader && !session.isLocal) {
+    // The queries in flight would wait for their deadline.
     session.isLocal = true;
     refresh();
+  } else if (session.isLocal && !round && !isLeaderless(cluster) && (await hasMajority())) {
+    session.isLocal = false;
+    refresh();
+  } else if (session.isLocal && cluster && !round) {
+    showOutage();
   }
+  clearTimeout(healthTimer);
+  healthTimer = setTimeout(() => document.hidden || watchHealth(), session.isLocal ? RETRY_MS : REFRESH_MS);
 }
 
-/** By the quicker of the last two rounds: one that an election has held up says nothing of the work. @param {number} took */
-function pauseAfter(took) {
-  const work = Math.min(took, tookBefore);
-  tookBefore = took;
-  return Math.min(Math.max(REFRESH_MS, PAUSE_FACTOR * work), PAUSE_MS_MAX);
+function reload() {
+  refresh();
+  watchHealth();
 }
 
-async function refresh() {
-  clearTimeout(timer);
-  loading.abort();
-  loading = new AbortController();
-  const [{ signal }, place, began] = [loading, here(), performance.now()];
-  drawFrame(place, knownCluster);
-  if (drawn?.address !== location.hash) content.setAttribute("aria-busy", "true");
-  refreshHealth(signal);
-  let pause = RETRY_MS;
-  try {
-    for await (const children of viewOf(place)(place, signal)) {
-      show(children, `${place.view}/${place.app}`);
-      drawNotices("", knownCluster);
-      drawn = { address: location.hash, at: Date.now() };
-    }
-    pause = pauseAfter(performance.now() - began);
-  } catch (error) {
-    if (signal.aborted) return;
-    if (!(error instanceof Refusal)) throw error;
-    if (KEY_REFUSALS.includes(error.code)) return askForKey(error);
-    showTrouble(error);
-  }
-  timer = setTimeout(() => document.hidden || refresh(), pause);
+function closeMenu() {
+  const menu = document.querySelector("details[open]");
+  if (menu?.contains(document.activeElement)) menu.querySelector("summary")?.focus();
+  menu?.removeAttribute("open");
 }
 
-addEventListener("hashchange", refresh);
-document.addEventListener("visibilitychange", () => document.hidden || content.dataset.subject === "login" || refresh());
-addEventListener("keydown", event => {
+/** @param {HashChangeEvent} [event] one without a URL comes from an import, which outdates all results */
+function navigate(event) {
+  positions.set(shownHash, { top: scrollY, href: document.activeElement?.getAttribute("href") });
+  shownHash = location.hash;
+  if (event && !event.newURL) results.clear();
+  const state = currentState();
+  setTimeZone(state.tz || LOCAL_ZONE);
+  closeMenu();
+  setNotice("action", "");
+  renderHeader(state, knownCluster);
+  syncSearchField();
+  // The first render waits for a response, which may be a request to sign in.
+  if (event && shownSubject !== "login") render("heading");
+  refresh(REFRESH_MS);
+}
+
+/** @param {KeyboardEvent} event */
+function handleShortcut(event) {
+  if (event.key === "Escape") closeMenu();
   if (event.target instanceof HTMLInputElement || event.ctrlKey || event.metaKey) return;
-  if (event.key === "Escape" && here().wall) go({ wall: "" });
+  if (event.key === "Escape" && currentState().wall) go({ wall: "" });
   if (event.key === "/") {
     event.preventDefault();
     byId("search").focus();
   }
-});
-refresh();
+}
+
+history.scrollRestoration = "manual";
+addEventListener("hashchange", navigate);
+addEventListener("keydown", handleShortcut);
+addEventListener("pointerdown", ({ target }) => (target instanceof Element && target.closest("details")) || closeMenu());
+for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, handleDrag);
+document.addEventListener("visibilitychange", () => document.hidden || shownSubject === "login" || reload());
+// A canvas does not follow the theme by itself.
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => results.size && render());
+byId("skip").addEventListener("click", () => (main.querySelector(/** @type {"a"} */ (".findings a, tbody a")) ?? main).focus());
+navigate();
+watchHealth();

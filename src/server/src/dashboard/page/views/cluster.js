@@ -1,20 +1,20 @@
 // The view of the cluster: nodes, partitions, lag, disk and quarantine.
 
-import { get, unless } from "./api.js";
-import { h } from "./dom.js";
-import { amount } from "./figures.js";
-import { bytes, compact, counted, whole } from "./format.js";
-import { card, head, heading, message, status, table, tile } from "./parts.js";
+import { get, unless } from "../api.js";
+import { h } from "../components/dom.js";
+import { bytes, compact, counted, whole } from "../components/format.js";
+import { amount, card, head, message, pageHeading, statusText, table, tile } from "../components/widgets.js";
+import { csvButton } from "../download.js";
 
-/** None for a key that is not for all apps. @param {AbortSignal} signal */
-export async function askCluster(signal) {
-  /** @type {ClusterAnswer | undefined} */
+/** Returns nothing if the API key is limited to some apps. @param {AbortSignal} signal */
+export async function fetchCluster(signal) {
+  /** @type {ClusterResponse | undefined} */
   const cluster = await unless(403, get("v1/cluster", {}, signal));
   cluster?.nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
   return cluster;
 }
 
-/** @param {ClusterAnswer} cluster @returns {{tone: Tone, text: string}} */
+/** @param {ClusterResponse} cluster @returns {{tone: Tone, text: string}} */
 export function healthOf({ nodes, partitions }) {
   const dead = nodes.filter(node => !node.alive);
   const leaderless = partitions.filter(partition => partition.leader === null).length;
@@ -25,9 +25,13 @@ export function healthOf({ nodes, partitions }) {
   return behind ? { tone: "warn", text: `${counted(behind, "partition")} catching up` } : { tone: "good", text: "Cluster healthy" };
 }
 
-/** @param {ClusterAnswer} cluster */
+/** @param {number} count @param {number} all */
+function outOf(count, all) {
+  return amount([whole(count), `of ${whole(all)}`]);
+}
+
+/** @param {ClusterResponse} cluster */
 function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, settings }) {
-  const outOf = (/** @type {number} */ count, /** @type {number} */ all) => amount([whole(count), `of ${whole(all)}`]);
   const lags = partitions.flatMap(partition => partition.lag_events ?? []);
   return h(
     "dl.tiles.four",
@@ -47,7 +51,7 @@ function clusterTiles({ nodes, node_id, partitions, disk_used_bytes: disk, setti
   );
 }
 
-/** @param {ClusterAnswer} cluster */
+/** @param {ClusterResponse} cluster */
 function nodesCard({ nodes, node_id, partitions }) {
   const heads = [
     head("Node", "name"),
@@ -70,7 +74,7 @@ function nodesCard({ nodes, node_id, partitions }) {
           "tr",
           {},
           h("th.name", { scope: "row" }, h("bdi", {}, node.name), node.id === node_id && h("span.tag", {}, "this node")),
-          h("td", {}, status(node.alive ? (isActive ? "good" : "warn") : "bad", state)),
+          h("td", {}, statusText(node.alive ? (isActive ? "good" : "warn") : "bad", state)),
           h("td.wide", {}, node.http_addr),
           h("td.wide", {}, node.version ?? "–"),
           h("td.number", {}, whole(partitions.filter(partition => partition.leader === node.id).length)),
@@ -81,7 +85,7 @@ function nodesCard({ nodes, node_id, partitions }) {
   );
 }
 
-/** @param {PartitionAnswer} partition @param {NodeAnswer} node */
+/** @param {PartitionResponse} partition @param {NodeResponse} node */
 function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
   if (![...replicas, ...voters, ...learners].includes(id)) return null;
   const chip = (/** @type {string} */ tone, /** @type {string} */ role) =>
@@ -91,7 +95,7 @@ function replica({ leader, replicas, voters, learners }, { id, name, alive }) {
   return replicas.includes(id) ? chip("plain", "") : chip("warn", "behind");
 }
 
-/** @param {ClusterAnswer} cluster */
+/** @param {ClusterResponse} cluster */
 function partitionsCard({ nodes, partitions }) {
   const heads = [head("Partition", "text"), head("Replicas", "text"), head("Lag"), head("Log size", "number.wide")];
   return card(
@@ -123,11 +127,11 @@ function partitionsCard({ nodes, partitions }) {
   );
 }
 
-/** @param {QuarantineAnswer | undefined} quarantine none for a key that may not read it */
+/** @param {QuarantineResponse | undefined} quarantine absent if the API key may not read it */
 function quarantineCard(quarantine) {
   if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Viewing quarantined entries requires an admin key for all apps."));
   if (!quarantine.entries.length)
-    return card("Quarantine", status("good", "empty"), h("p.remark", {}, "This node has no quarantined log entries."));
+    return card("Quarantine", statusText("plain", "empty"), h("p.remark", {}, "This node has no quarantined log entries."));
   const heads = [head("Partition", "text"), head("Offset"), head("Events"), head("Reason", "text")];
   const rows = quarantine.entries.map(entry =>
     h(
@@ -140,41 +144,65 @@ function quarantineCard(quarantine) {
     ),
   );
   const events = quarantine.entries.reduce((sum, entry) => sum + entry.events, 0);
-  return card("Quarantine", status("bad", `${counted(events, "event")} not counted`), table("Quarantine", heads, rows));
+  return card("Quarantine", statusText("bad", `${counted(events, "event")} not counted`), table("Quarantine", heads, rows));
 }
 
-/** @param {ClusterAnswer} cluster */
-function protectionCard({ security }) {
-  const state = (/** @type {boolean} */ isOn, /** @type {string} */ what) =>
-    status(isOn ? "good" : "plain", `${what} ${isOn ? "enabled" : "disabled"}`);
+/** @param {boolean} isOn @param {string} feature */
+function featureStatus(isOn, feature) {
+  return statusText(isOn ? "good" : "plain", `${feature} ${isOn ? "enabled" : "disabled"}`);
+}
+
+/** @param {ClusterResponse} cluster */
+function securityCard({ security }) {
   return card(
     "Security",
     null,
     h(
       "p.remark.states",
       {},
-      state(security.needs_key, "Authentication"),
-      state(security.https, "HTTPS"),
-      state(security.nodes_encrypted, "TLS between nodes"),
+      featureStatus(security.needs_key, "Authentication"),
+      featureStatus(security.https, "HTTPS"),
+      featureStatus(security.nodes_encrypted, "TLS between nodes"),
     ),
     security.warnings.map(warning => h("p.remark.warn", {}, warning)),
   );
 }
 
-/** @type {View} */
-export async function* clusterView(_place, signal) {
-  const cluster = await askCluster(signal);
-  if (!cluster)
-    return yield [
-      heading("Cluster", null),
-      message("lock", "This API key cannot view the cluster", h("p", {}, "Sign in with a key that has read permission for all apps.")),
-    ];
-  const { tone, text } = healthOf(cluster);
-  yield [
-    heading("Cluster", h("p.coverage", {}, status(tone, text))),
-    clusterTiles(cluster),
-    nodesCard(cluster),
-    partitionsCard(cluster),
-    h("div.halves", {}, quarantineCard(await unless(403, get("v1/quarantine", {}, signal))), protectionCard(cluster)),
-  ];
+/** The table has only numbers, so nothing needs quoting. @param {ClusterResponse} cluster */
+async function partitionsCsv({ partitions }) {
+  const rows = partitions.map(({ id, leader, replicas, lag_events, log_bytes }) => [id, leader, replicas.join(" "), lag_events, log_bytes]);
+  return new Blob(["partition,leader,replicas,lag_events,log_bytes\n", ...rows.map(row => `${row.join(",")}\n`)], { type: "text/csv" });
 }
+
+/** @type {View<{status: {cluster?: ClusterResponse}, quarantined: {quarantine?: QuarantineResponse}}>} */
+export const clusterView = {
+  sources: () => ({
+    status: { key: "cluster", load: async signal => ({ cluster: await fetchCluster(signal) }) },
+    quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
+  }),
+
+  heading(_state, { status }) {
+    const cluster = status?.cluster;
+    const health = cluster && healthOf(cluster);
+    const download = csvButton("Download CSV", "partitions", cluster && (() => partitionsCsv(cluster)));
+    return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
+  },
+
+  content(_state, { status, quarantined }) {
+    if (!status) return null;
+    const { cluster } = status;
+    if (!cluster) {
+      return message(
+        "lock",
+        "This API key cannot view the cluster",
+        h("p", {}, "Sign in with a key that has read permission for all apps."),
+      );
+    }
+    return [
+      clusterTiles(cluster),
+      nodesCard(cluster),
+      partitionsCard(cluster),
+      h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),
+    ];
+  },
+};

@@ -1,18 +1,18 @@
-// The form that asks for a key.
+// The form that asks for an API key.
 
-import { keepKey, session } from "./api.js";
-import { h } from "./dom.js";
-import { message } from "./parts.js";
+import { storeKey, session } from "../api.js";
+import { h } from "../components/dom.js";
+import { message } from "../components/widgets.js";
 
-/** @param {string} refusal why the last key was refused @param {() => void} retry */
-export function loginForm(refusal, retry) {
+/** @param {string} reason why the last key was rejected @param {() => void} retry */
+export function loginForm(reason, retry) {
   const submit = (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
     const given = new FormData(/** @type {HTMLFormElement} */ (event.target));
-    keepKey(String(given.get("key")).trim(), given.has("remember"));
+    storeKey(String(given.get("key")).trim(), given.has("remember") ? "device" : "tab");
     retry();
   };
-  // The pattern is what a header can carry.
+  // The pattern allows what an HTTP header can carry.
   const field = { id: "key", name: "key", type: "password", required: true, pattern: "[ -~]+", autocomplete: "current-password" };
   return h(
     "div.login",
@@ -25,7 +25,7 @@ export function loginForm(refusal, retry) {
         { onsubmit: submit },
         h("label", { for: "key" }, "API key"),
         h("input.control", field),
-        h("p.refusal", { role: "alert" }, session.key && refusal),
+        h("p.rejection", { role: "alert" }, session.key && reason),
         h("label.check", {}, h("input", { type: "checkbox", name: "remember" }), "Remember the key on this device"),
         h("button.button", {}, "Sign in"),
       ),

@@ -1,0 +1,88 @@
+// The sortable table of apps or routes.
+
+import { problemChip } from "./attention.js";
+import { h } from "./dom.js";
+import { compact, duration, throughput, visibleName } from "./format.js";
+import { PERCENTILES, changeTone, errorRateText, latencyBadge } from "./statistics.js";
+import { amount, head, meter, nameText, table } from "./widgets.js";
+
+/** @param {TopRow} row */
+export function rowName(row) {
+  return row.route ?? row.app_id ?? "";
+}
+
+/** Starts at zero, so that noise looks flat. @param {(number | null)[]} values @param {Tone} tone */
+function sparkline(values, tone) {
+  const known = values.filter(value => value !== null);
+  // A steady line is in the middle.
+  const largest = Math.max(...known, (2 * known.reduce((sum, value) => sum + value, 0)) / known.length) || 1;
+  const moves = values.map((value, index) => {
+    if (value === null) return "";
+    const position = `${((100 * (index + 0.5)) / values.length).toFixed(1)} ${(22 - (20 * value) / largest).toFixed(1)}`;
+    // A line of zero length is a dot.
+    return values[index - 1] == null ? `M${position}h0` : `L${position}`;
+  });
+  return h(
+    `svg.sparkline.${tone}`,
+    { viewBox: "0 0 100 24", preserveAspectRatio: "none", "aria-hidden": "true" },
+    h("path", { d: moves.join("") }),
+  );
+}
+
+/** @param {string} name of a percentile */
+function latencyCell(name) {
+  return (/** @type {TopRow} */ row) => amount(duration(PERCENTILES[name].of(row)));
+}
+
+/** Any app has some errors, so only a significant rise is red. @param {TopRow} row */
+function errorCell(row) {
+  const isRising = changeTone(row.change?.error_rate) === "bad";
+  return h(`span.errors.${isRising ? "bad" : row.error_rate ? "" : "plain"}`, {}, errorRateText(row));
+}
+
+/**
+ * @param {TopRow[]} rows
+ * @param {object} options
+ * @param {"App" | "Route"} options.subject
+ * @param {Map<string, number>} options.rates requests per second, by name
+ * @param {Map<string, Finding>} options.findings by name
+ * @param {{by: string, order: string}} options.sorting
+ * @param {(by: string) => string} options.sortHref
+ * @param {(name: string) => string} options.rowHref
+ */
+export function rankingTable(rows, { subject, rates, findings, sorting, sortHref, rowHref }) {
+  const largestRate = Math.max(0, ...rates.values());
+  const largestSum = Math.max(...rows.map(row => row.sum_ms)) || 1;
+  const rateCell = (/** @type {number | undefined} */ rate) => (rate === undefined ? "–" : amount(throughput(rate, largestRate)));
+  /** A phone has no room for the wide columns. @type {[by: string, label: string, classes: string, cell: (row: TopRow) => Child][]} */
+  const columns = [
+    ["count", "Requests", "wider", row => `${row.estimated ? "≈" : ""}${compact(row.count)}`],
+    ["rate", "Rate", "wide", row => rateCell(rates.get(rowName(row)))],
+    ["error_rate", "Errors", "", errorCell],
+    ["median", "p50", "wide", latencyCell("p50")],
+    ["p95", "p95", "", latencyCell("p95")],
+    ["p99", "p99", "wide", latencyCell("p99")],
+    ["sum", "Total time", "wide", row => [amount(duration(row.sum_ms)), meter(row.sum_ms / largestSum, "wider")]],
+    ["p95_change", "p95 change", "versus", row => latencyBadge(row.change, "p95")],
+  ];
+  const sortHead = (/** @type {string} */ by, /** @type {string} */ label, /** @type {string} */ classes) =>
+    h(
+      `th.${classes}`,
+      { scope: "col", "aria-sort": sorting.by === by && (sorting.order === "asc" ? "ascending" : "descending") },
+      h("a", { href: sortHref(by) }, label),
+    );
+  const body = rows.map(row => {
+    const name = rowName(row);
+    const finding = findings.get(name);
+    const nameLink = h("a", { href: rowHref(name), title: visibleName(name) }, nameText(name));
+    return h(
+      "tr",
+      {},
+      h("th.name", { scope: "row" }, h("div", {}, nameLink, finding && problemChip(finding))),
+      columns.map(([, , classes, cell]) => h(`td.number.${classes}`, {}, cell(row))),
+      h("td.curve.wide", {}, sparkline(row.curve ?? [], finding?.problem === "slower" ? "warn" : "plain")),
+    );
+  });
+  const heads = columns.map(([by, label, classes]) => sortHead(by, label, `number.${classes}`));
+  return table(`${subject}s`, [sortHead("name", subject, "name"), heads, head("p95 trend", "curve.wide")], body);
+}

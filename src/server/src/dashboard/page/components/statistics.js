@@ -1,0 +1,82 @@
+// Shows the statistics of a response and their changes.
+
+import { h } from "./dom.js";
+import { compact, counted, duration, durationText, elapsed, growth, percent, throughput } from "./format.js";
+import { amount, tile } from "./widgets.js";
+
+/** The `q` parameter of every query. `PERCENTILES` relies on this order. */
+export const QUANTILES = "0.95,0.99";
+
+/** @type {Record<string, {of: (statistics: Statistics) => number, change: (comparison: Comparison) => Change}>} */
+export const PERCENTILES = {
+  p50: { of: statistics => statistics.median_ms, change: comparison => comparison.median },
+  p95: { of: statistics => statistics.quantiles[0].value_ms, change: comparison => comparison.quantiles[0] },
+  p99: { of: statistics => statistics.quantiles[1].value_ms, change: comparison => comparison.quantiles[1] },
+};
+
+/** With enough events, even a tiny change is significant. A change below this factor is not worth a color. */
+const NOTABLE_RATIO = 1.2;
+
+/** @param {Change | undefined} change of a statistic for which lower is better @returns {Tone} */
+export function changeTone(change) {
+  if (!change?.is_significant) return "plain";
+  if (change.ratio === null || change.ratio >= NOTABLE_RATIO) return "bad";
+  return change.ratio <= 1 / NOTABLE_RATIO ? "good" : "plain";
+}
+
+/** @param {Change | undefined} change @param {Tone} tone */
+function changeBadge(change, tone = changeTone(change)) {
+  if (!change) return h("span.change.plain", { title: "No events in the earlier period" }, "–");
+  if (change.direction === "within_bounds") return h("span.change.plain", { title: "Within the error bounds of the estimates" }, "same");
+  const isHigher = change.direction === "higher";
+  return h(
+    `span.change.${tone}`,
+    { title: change.is_significant ? "Statistically significant" : "Could be chance" },
+    h("span", { "aria-hidden": "true" }, isHigher ? "↑" : "↓"),
+    change.ratio === null ? "from 0" : growth(change.ratio),
+    h("span.spoken", {}, isHigher ? " higher" : " lower"),
+  );
+}
+
+/** @param {Comparison | undefined} comparison @param {string} name of a percentile */
+export function latencyBadge(comparison, name) {
+  const change = comparison && PERCENTILES[name].change(comparison);
+  // Requests that fail quickly make an app faster, which is not good news.
+  const isMisleading = changeTone(change) === "good" && changeTone(comparison?.error_rate) === "bad";
+  return changeBadge(change, isMisleading ? "plain" : changeTone(change));
+}
+
+/** @param {Statistics} statistics */
+export function errorRateText(statistics) {
+  return statistics.error_rate === null ? "–" : percent(statistics.error_rate);
+}
+
+/**
+ * @param {Compared} statistics
+ * @param {{perSecond: number, activeMs: number} | undefined} rate absent while it is loading
+ * @param {string} versus names the earlier period, such as "previous hour"
+ */
+export function statisticTiles(statistics, rate, versus) {
+  const { change, count, error_count: errors } = statistics;
+  const note = (/** @type {string} */ name) =>
+    change ? [latencyBadge(change, name), h("span.wide", {}, `vs. ${versus}`)] : "no earlier data";
+  const requests = `${statistics.estimated ? "about " : ""}${count < 100_000 ? counted(count, "request") : `${compact(count)} requests`}`;
+  return h(
+    "dl.tiles.six",
+    {},
+    tile(
+      "Rate",
+      rate ? amount(throughput(rate.perSecond)) : "…",
+      h("span", {}, requests, rate && h("span.wide", {}, ` in ${elapsed(rate.activeMs)}`)),
+    ),
+    tile(
+      "Error rate",
+      errorRateText(statistics),
+      errors === null
+        ? "not reported"
+        : [change?.error_rate?.is_significant && changeBadge(change.error_rate), h("span.wide", {}, `${compact(errors)} failed`)],
+    ),
+    Object.entries(PERCENTILES).map(([name, percentile]) => tile(name, amount(duration(percentile.of(statistics))), note(name))),
+    tile("Total time", amount(duration(statistics.sum_ms)), `average ${durationText(statistics.average_ms)}`),
+  );
+}

@@ -1,0 +1,86 @@
+// Derives rates from a series. Works for any step from a second up.
+
+import { MINUTE, spanOf } from "./format.js";
+
+/** Events arrive in batches and a little late, so a step is still filling for this long after its end. */
+const ARRIVAL_MS = 10_000;
+/** The rate of a step that is still filling is too low until the step has run for this long. */
+const RUNNING_MS_MIN = 3 * MINUTE;
+/** With this many events per step, an empty step is a pause and not chance. */
+const DENSE_COUNT = 10;
+
+/**
+ * Fills in the empty steps of a series, and computes the rate of each step over the part of it that has passed.
+ * @param {SeriesResponse} series
+ * @param {number} stepMs
+ * @param {number} now when the series was read
+ * @returns {Timeline}
+ */
+export function timelineOf(series, stepMs, now = Infinity) {
+  const range = spanOf(series);
+  /** @type {Step[]} */
+  const steps = [];
+  let end = range.from;
+  const add = (/** @type {number} */ to, /** @type {Point | undefined} */ point) => {
+    const isRunning = to > now - ARRIVAL_MS;
+    const passed = Math.min(to, now) - end;
+    const isKnown = !isRunning || passed >= RUNNING_MS_MIN;
+    steps.push({ from: end, to, point, isRunning, rate: isKnown ? (1000 * (point?.count ?? 0)) / passed : null });
+    end = to;
+  };
+  const skipTo = (/** @type {number} */ to) => {
+    // Equal parts, because a day is not always 24 hours long.
+    for (let left = Math.round((to - end) / stepMs); left > 0; left--) add(end + (to - end) / left, undefined);
+  };
+  for (const point of series.points) {
+    const { from, to } = spanOf(point);
+    skipTo(from);
+    end = Math.max(from, range.from);
+    add(Math.min(to, range.to), point);
+  }
+  skipTo(range.to);
+  return { ...range, stepMs, steps };
+}
+
+/** Returns the steps that have events. @param {Timeline} timeline @returns {Load[]} */
+export function loadsOf(timeline) {
+  return timeline.steps.flatMap(({ from, to, point }) => (point ? [{ from, to, count: point.count }] : []));
+}
+
+/** @param {{count: number}[]} parts */
+export function totalCount(parts) {
+  return parts.reduce((sum, part) => sum + part.count, 0);
+}
+
+/** @param {Load[]} loads */
+export function isDense(loads) {
+  return loads.length > 0 && totalCount(loads) >= DENSE_COUNT * loads.length;
+}
+
+/**
+ * Returns the time that has events, in ms. This is the divisor of an average rate.
+ *
+ * Sparse traffic counts from its first step to its last. Dense traffic excludes its pauses, and a step in which it starts or stops counts
+ * in proportion to the neighboring step.
+ * @param {Load[]} loads the steps that have events, oldest first
+ * @param {number} now
+ */
+export function activeTime(loads, now = Infinity) {
+  if (!loads.length) return 0;
+  // A step lies in the future if the sender's clock is ahead.
+  const length = (/** @type {Span} */ { from, to }) => (from < now ? Math.max(Math.min(to, now) - from, 1000) : to - from);
+  if (!isDense(loads)) return Math.max(length({ from: loads[0].from, to: loads[loads.length - 1].to }), loads[0].to - loads[0].from);
+  const touches = (/** @type {number} */ index) =>
+    index >= 0 && loads[index + 1] !== undefined && loads[index].to === loads[index + 1].from;
+  return loads.reduce((sum, load, index) => {
+    const starts = !touches(index - 1) && touches(index) && touches(index + 1);
+    const stops = !touches(index) && touches(index - 1) && touches(index - 2);
+    const neighbor = starts || stops ? loads[starts ? index + 1 : index - 1] : load;
+    return sum + Math.min(length(load), (length(neighbor) * load.count) / neighbor.count);
+  }, 0);
+}
+
+/** Returns the average number of requests per second over the time that has events. @param {SeriesResult} series */
+export function averageRate({ timeline, activeMs }) {
+  return activeMs ? (1000 * totalCount(loadsOf(timeline))) / activeMs : 0;
+}

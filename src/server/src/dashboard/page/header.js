@@ -1,0 +1,106 @@
+// The bar at the top of every view: navigation, the cluster's health, the search and the tools.
+
+import { query, session, storeKey } from "./api.js";
+import { byId, fill, h } from "./components/dom.js";
+import { visibleName } from "./components/format.js";
+import { icon, statusText } from "./components/widgets.js";
+import { currentState, link, subjectLink } from "./state.js";
+import { healthOf } from "./views/cluster.js";
+
+/** How long the search waits for the next letter. */
+const TYPING_MS = 150;
+
+let typingTimer = 0;
+
+/** @param {string} text */
+function applySearch(text) {
+  typingTimer = 0;
+  const { app, view, search } = currentState();
+  const address = link({ search: text, app: "", route: "", view: "" });
+  // One step back leaves the search, not its last letter.
+  if (search && !app && !view) location.replace(address);
+  else location.assign(address);
+}
+
+/** Opens the app if only one matches. @param {string} text */
+async function openOnlyMatch(text) {
+  clearTimeout(typingTimer);
+  applySearch(text);
+  const { from, to, range } = currentState();
+  const period = from ? { from, to } : { last: range === "1y" ? "365d" : range };
+  /** The view reports errors, because it makes the same query. @type {TopResponse | undefined} */
+  const top = await query("v1/top", { ...period, contains: text, by: "name", limit: 1 }, undefined).catch(() => undefined);
+  if (top?.app_count === 1 && currentState().search === text) location.assign(subjectLink(top.apps[0].app_id));
+}
+
+/** A refresh leaves the focused field alone, but the back button must reach it. */
+export function syncSearchField() {
+  const field = /** @type {HTMLInputElement} */ (byId("search"));
+  if (!typingTimer && field.value.trim() !== currentState().search) field.value = currentState().search;
+}
+
+/** @param {State} state */
+function searchField(state) {
+  const field = h("input", {
+    id: "search",
+    type: "search",
+    placeholder: "Search apps",
+    "aria-label": "Search apps",
+    autocomplete: "off",
+    spellcheck: "false",
+    maxlength: 200,
+    value: state.search,
+    oninput: ({ target }) => {
+      clearTimeout(typingTimer);
+      typingTimer = setTimeout(() => applySearch(target.value.trim()), TYPING_MS);
+    },
+    onkeydown: ({ key, target }) => void (key === "Enter" && openOnlyMatch(target.value.trim())),
+  });
+  return h("label.search", {}, icon("search"), field, h("kbd", { "aria-hidden": "true" }, "/"));
+}
+
+function signOut() {
+  storeKey("");
+  location.reload();
+}
+
+/** @param {string} name */
+function labeled(name) {
+  return { "aria-label": name, title: name };
+}
+
+/** @param {State} state */
+function tools(state) {
+  const isDark = state.theme ? state.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  const theme = isDark ? "light" : "dark";
+  return [
+    h("a.tool", { href: link({ theme }), ...labeled(`Switch to ${theme} theme`) }, icon("theme")),
+    h(
+      "a.tool.wide",
+      { href: link({ wall: state.wall ? "" : "on" }), ...labeled(state.wall ? "Exit wall display" : "Wall display") },
+      icon("wall"),
+    ),
+    session.key && h("button.tool", { onclick: signOut, ...labeled("Sign out") }, icon("leave")),
+  ];
+}
+
+/** @param {State} state @param {ClusterResponse | undefined} cluster */
+export function renderHeader(state, cluster) {
+  Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
+  const subject = [state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
+  document.title = `${subject || (state.view ? "Cluster" : "Apps")} · Hourmark`;
+  const health = cluster && healthOf(cluster);
+  const clusterHref = link({ view: "cluster", app: "", route: "" });
+  fill(byId("bar"), [
+    h(
+      "nav",
+      { "aria-label": "Views" },
+      h("a", { href: subjectLink(), "aria-current": !state.view && "page" }, "Apps"),
+      h("a", { href: clusterHref, "aria-current": Boolean(state.view) && "page" }, "Cluster"),
+    ),
+    h("p.label", { hidden: !cluster?.notice }, cluster?.notice),
+    h("div.health", {}, health && h("a", { href: clusterHref }, statusText(health.tone, health.text))),
+    searchField(state),
+    h("div.tools", {}, tools(state)),
+  ]);
+}

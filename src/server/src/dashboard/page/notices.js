@@ -1,0 +1,19 @@
+// The banners below the header.
+
+import { byId, fill, h } from "./components/dom.js";
+import { icon } from "./components/widgets.js";
+
+const NOTICE_ICONS = /** @type {const} */ ({ good: "check", plain: "pulse", warn: "alert", bad: "alert" });
+
+/** @type {Map<string, {tone: Tone, text: string}>} */
+const notices = new Map();
+
+/** @param {"outage" | "action"} topic each topic has one banner @param {string} text an empty text removes it @param {Tone} tone */
+export function setNotice(topic, text, tone = "plain") {
+  if (text) notices.set(topic, { tone, text });
+  else notices.delete(topic);
+  fill(
+    byId("notices"),
+    [...notices].map(([name, notice]) => h(`p.notice.${name}.${notice.tone}`, {}, icon(NOTICE_ICONS[notice.tone]), notice.text)),
+  );
+}

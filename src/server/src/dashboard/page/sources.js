@@ -1,0 +1,266 @@
+// The queries behind the views. They choose the step for a time range, and fall back to hours where minutes are missing.
+
+import { ApiError, query, serverNow, unless } from "./api.js";
+import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js";
+import { rowName } from "./components/ranking.js";
+import { QUANTILES } from "./components/statistics.js";
+import { activeTime, isDense, loadsOf, timelineOf, totalCount } from "./components/timeline.js";
+import { findExtent } from "./extent.js";
+import { RANGES, ROWS_MAX, comparisonOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
+
+/** @type {Record<string, number>} */
+const STEPS = { "1m": MINUTE, "5m": 5 * MINUTE, "15m": 15 * MINUTE, hour: HOUR, day: DAY, week: 7 * DAY };
+const CHART_STEPS_MAX = 200;
+/** Up to a month, a chart has hours, because days would hide the daily pattern. */
+const HOURLY_CHART_MS_MAX = 31 * DAY;
+/** `/v1/series` allows 1,500 steps with histograms. */
+const SERIES_STEPS_MAX = 1490;
+const SPARKLINE_STEPS_MAX = 170;
+/** `/v1/top` allows 400 steps in a curve. */
+const CURVE_STEPS_MAX = 390;
+/** With more apps, the minutes of a long range are too expensive to read for one chart. */
+const FEW_APPS = 200;
+/** The most extra queries that a table makes to measure short bursts. */
+const BURST_QUERIES_MAX = 4;
+
+/** Settles when the latest query for the attention list has ended. @type {Promise<unknown>} */
+let attentionLoaded = Promise.resolve();
+
+/** Returns the finest step that divides a span into at most `count` parts. @param {Span} span @param {number} count */
+function stepFor({ from, to }, count) {
+  return Object.keys(STEPS).find(step => to - from <= STEPS[step] * count) ?? "week";
+}
+
+/** @param {Span} span */
+function spanParams({ from, to }) {
+  return { from: iso(from), to: iso(to) };
+}
+
+/**
+ * The API drops a window that starts before `from`, so an absolute range is widened first.
+ * @param {State} state
+ * @param {number} windowMs
+ */
+function rangeParams(state, windowMs) {
+  const range = state.from ? spanParams(widen(selectedSpan(state), windowMs)) : { last: `${RANGES[rangeName(state)].ms / MINUTE}m` };
+  return { ...range, tz: timeZone() };
+}
+
+/** @param {State} state @returns {Params} */
+function selectionParams(state) {
+  return state.app ? { app_id: state.app, route: state.route, q: QUANTILES } : { contains: state.search, q: QUANTILES };
+}
+
+/** Returns whether a response starts late because earlier hours have no minutes. @param {RangeResponse} response */
+function startsLate({ from, cut }) {
+  return cut !== undefined && Date.parse(from) > Date.parse(cut.asked.from);
+}
+
+/** Returns the span of dense traffic that is short enough to measure with `step` or better. @param {Load[]} loads @param {string} step */
+function burstOf(loads, step) {
+  if (!isDense(loads)) return undefined;
+  const span = { from: loads[0].from, to: loads[loads.length - 1].to };
+  return span.to - span.from <= Math.max(2 * STEPS[step], 2 * HOUR) ? span : undefined;
+}
+
+/**
+ * Returns the time that has events. A load test may fill only a part of a step, so a burst is queried again with finer steps.
+ * @param {Timeline} timeline @param {string} step @param {Params} selection @param {AbortSignal} signal @returns {Promise<number>}
+ */
+async function measureSeries(timeline, step, selection, signal) {
+  const loads = loadsOf(timeline);
+  const burst = burstOf(loads, step);
+  const finer = burst ? stepFor(burst, CURVE_STEPS_MAX) : step;
+  if (burst && STEPS[finer] < STEPS[step]) {
+    /** @type {SeriesResponse | undefined} */
+    const series = await unless(400, query("v1/series", { ...selection, ...spanParams(burst), step: finer }, signal));
+    if (series?.points.length && !startsLate(series)) return measureSeries(timelineOf(series, STEPS[finer]), finer, selection, signal);
+  }
+  return activeTime(loads, serverNow());
+}
+
+/** Returns whether the view covers so many apps that its queries compete for the CPU. @param {State} state @param {AbortSignal} signal */
+async function hasManyApps(state, signal) {
+  return !state.app && Boolean((await query("v1/apps", { limit: FEW_APPS }, signal)).next);
+}
+
+/** @param {State} state @param {boolean} isCrowded whether the view has many apps */
+function chartStep(state, isCrowded) {
+  const span = selectedSpan(state);
+  const step = stepFor(span, CHART_STEPS_MAX);
+  if (STEPS[step] >= HOUR) return span.to - span.from <= HOURLY_CHART_MS_MAX ? "hour" : stepFor(span, SERIES_STEPS_MAX);
+  return isCrowded && step !== "1m" ? "hour" : step;
+}
+
+/** @param {State} state @returns {Source<SeriesResult>} */
+export function seriesSource(state) {
+  const selection = selectionParams(state);
+  return {
+    key: ["series", selection, rangeParams(state, MINUTE)],
+    async load(signal) {
+      const paramsFor = (/** @type {string} */ step) => ({ ...selection, ...rangeParams(state, Math.min(STEPS[step], HOUR)), step });
+      const read = (/** @type {string} */ step) => query("v1/series", { ...paramsFor(step), histogram: state.app && "true" }, signal);
+      const isCrowded = await hasManyApps(state, signal);
+      if (isCrowded) await attentionLoaded;
+      const wanted = chartStep(state, isCrowded);
+      /** @type {SeriesResponse | undefined} */
+      const first = await (STEPS[wanted] < HOUR ? unless(400, read(wanted)) : read(wanted));
+      const isHourly = !first || (STEPS[wanted] < HOUR && startsLate(first));
+      const step = isHourly ? "hour" : wanted;
+      const timeline = timelineOf(isHourly ? await read(step) : first, STEPS[step], serverNow());
+      return { timeline, isHourly, params: paramsFor(step), activeMs: await measureSeries(timeline, step, selection, signal) };
+    },
+  };
+}
+
+/**
+ * Queries the selected range to the minute, or else in the whole hours that contain it.
+ * @template {RangeResponse} T
+ * @param {State} state
+ * @param {(range: Params, windowMs: number) => Promise<T | undefined>} read
+ */
+async function readRange(state, read) {
+  const { from, to } = selectedSpan(state);
+  const response = await unless(400, read(rangeParams(state, MINUTE), MINUTE));
+  const isShifted = state.from && response?.cut && (from % HOUR || to % HOUR);
+  return response && !isShifted ? response : read(rangeParams(state, HOUR), HOUR);
+}
+
+/** @param {TopResponse} top @param {TopRow} row @param {string} step @param {"count" | "p95"} statistic of the curve @returns {Load[]} */
+function curveLoads(top, row, step, statistic) {
+  const curve = row.curve ?? [];
+  const covered = spanOf(top.curves ?? top);
+  const range = spanOf(top);
+  const average = row.count / curve.filter(value => value !== null).length;
+  // Days and weeks start in the time zone, and the first and last ones may be partial.
+  const stepMs = STEPS[step] > HOUR ? (covered.to - covered.from) / curve.length : STEPS[step];
+  const bound = (/** @type {number} */ index) => Math.min(Math.max(Math.round(covered.from + index * stepMs), range.from), range.to);
+  return curve.flatMap((value, index) =>
+    value === null ? [] : [{ from: bound(index), to: bound(index + 1), count: statistic === "count" ? value : average }],
+  );
+}
+
+/** The bounds of days and weeks in a curve are known only to within a step. @param {Span} span @param {string} step */
+function withMargin(span, step) {
+  return STEPS[step] > HOUR ? widen({ from: span.from - STEPS[step], to: span.to + STEPS[step] }, HOUR) : span;
+}
+
+/** @param {TopResponse} top */
+export function rowsOf(top) {
+  return top.routes ?? top.apps;
+}
+
+/**
+ * Replaces the loads of the rows whose traffic is a short burst with exact counts in finer steps. Bursts at the same time share a query.
+ * @param {Map<string, Load[]>} loads by name
+ * @param {string} step of `loads`
+ * @param {TopResponse} top
+ * @param {Params} selection
+ * @param {AbortSignal} signal
+ */
+async function measureBursts(loads, step, top, selection, signal) {
+  const range = spanOf(top);
+  const isInside = (/** @type {Span} */ burst) => burst.from > range.from || burst.to < Math.min(range.to, serverNow() - MINUTE);
+  let bursts = [...loads].flatMap(([name, own]) => {
+    const burst = burstOf(own, step);
+    return burst && isInside(burst) ? [{ name, ...withMargin(burst, step) }] : [];
+  });
+  for (let queries = 0; bursts.length && queries < BURST_QUERIES_MAX; queries++) {
+    const group = bursts.filter(burst => burst.from < bursts[0].to && burst.to > bursts[0].from);
+    bursts = bursts.filter(burst => !group.includes(burst));
+    const span = {
+      from: Math.max(range.from, Math.min(...group.map(burst => burst.from))),
+      to: Math.min(range.to, Math.max(...group.map(burst => burst.to))),
+    };
+    const finer = stepFor(span, CURVE_STEPS_MAX);
+    const only = group.length === 1 && !selection.app_id ? { app_id: group[0].name, contains: "" } : {};
+    const params = { ...selection, ...only, ...spanParams(span), by: "count", limit: ROWS_MAX, curve: "count", curve_step: finer };
+    /** @type {TopResponse | undefined} */
+    const exact = await unless(400, query("v1/top", params, signal));
+    if (!exact?.curves || Date.parse(exact.curves.from) > span.from) continue;
+    for (const row of rowsOf(exact).filter(one => group.some(burst => burst.name === rowName(one)))) {
+      const own = curveLoads(exact, row, finer, "count");
+      const burst = finer !== "1m" && burstOf(own, finer);
+      if (own.length) loads.set(rowName(row), own);
+      if (burst) bursts.push({ name: rowName(row), ...withMargin(burst, finer) });
+    }
+  }
+}
+
+/** @param {Map<string, Load[]>} loads */
+function ratesOf(loads) {
+  const known = [...loads].filter(([, own]) => own.length);
+  return new Map(known.map(([name, own]) => [name, (1000 * totalCount(own)) / activeTime(own, serverNow())]));
+}
+
+/** Ranks all apps, or the routes of the selected app. @param {State} state @returns {Source<RankingResult>} */
+export function rankingSource(state) {
+  const { by, order } = sortingOf(state);
+  const selection = state.app ? { app_id: state.app, group_by: "route", q: QUANTILES } : selectionParams(state);
+  const ranking = { ...selection, by: by === "rate" ? "count" : by, order, count_min: state.min, compare: comparisonOf(state) };
+  const limit = Number(state.rows) || (state.wall ? 10 : 25);
+  return {
+    key: ["top", ranking, limit, rangeParams(state, MINUTE)],
+    async load(signal, publish) {
+      const span = selectedSpan(state);
+      if (span.to - span.from <= DAY && !by.endsWith("_change") && (await hasManyApps(state, signal))) {
+        // Whole hours take a fraction of the time of minutes, so they fill the table first.
+        const hours = { ...ranking, compare: "", ...spanParams(widen(span, HOUR)) };
+        /** @type {TopResponse} */
+        const rough = await query("v1/top", { ...hours, limit }, signal);
+        if (rough.total) publish({ top: rough, params: hours, rates: new Map() });
+        await attentionLoaded;
+      }
+      const finest = stepFor(span, span.to - span.from > HOURLY_CHART_MS_MAX ? CURVE_STEPS_MAX : SPARKLINE_STEPS_MAX);
+      let step = finest;
+      /** @type {Params} */
+      let params = {};
+      const read = async (/** @type {Params} */ range, /** @type {number} */ windowMs) => {
+        step = STEPS[finest] < windowMs ? "hour" : finest;
+        params = { ...ranking, ...range };
+        /** @type {TopResponse} */
+        const response = await query("v1/top", { ...params, limit, curve: "p95", curve_step: step }, signal);
+        const lacksMinutes = response.curves && Date.parse(response.curves.from) >= Date.parse(response.from) + STEPS[step];
+        return lacksMinutes && windowMs < HOUR ? undefined : response;
+      };
+      const top = /** @type {TopResponse} */ (await readRange(state, read));
+      if (!top.total && !state.app) return { top, params, rates: new Map(), latest: await findExtent(state, signal) };
+      const loads = new Map(rowsOf(top).map(row => [rowName(row), curveLoads(top, row, step, "p95")]));
+      publish({ top, params, rates: ratesOf(loads) });
+      await measureBursts(loads, step, top, selection, signal);
+      return { top, params, rates: ratesOf(loads) };
+    },
+  };
+}
+
+/** @param {State} state @param {Params} objective @returns {Source<SummaryResult>} */
+export function summarySource(state, objective) {
+  const params = { ...selectionParams(state), ...objective, by: "count", compare: comparisonOf(state), histogram: "true" };
+  return {
+    key: ["summary", params, rangeParams(state, MINUTE)],
+    async load(signal) {
+      // Unlike `/v1/summary`, `/v1/top` also says how it rounded a range that has no events.
+      const top = /** @type {TopResponse} */ (await readRange(state, range => query("v1/top", { ...params, ...range }, signal)));
+      const summary = top.apps[0] && { ...top.apps[0], from: top.from, to: top.to, cut: top.cut };
+      return summary ? { summary } : { latest: await findExtent(state, signal) };
+    },
+  };
+}
+
+/** The list describes the end of the time range. @param {State} state @returns {Source<AttentionResponse>} */
+export function attentionSource(state) {
+  const at = state.to && Date.parse(state.to) < serverNow() ? iso(Date.parse(state.to)) : "";
+  const params = { app_id: state.app, contains: state.app ? "" : state.search, at, limit: 100 };
+  return {
+    key: ["attention", params],
+    // The rest of the view is useful without this list.
+    load(signal) {
+      const loaded = query("v1/attention", params, signal).catch(error => {
+        if (!(error instanceof ApiError) || error.needsKey || error.status === 0) throw error;
+        return { at, app_count: 0, flagged_count: 0, apps: [], unavailable: `cannot check for problems: ${error.message}` };
+      });
+      attentionLoaded = Promise.allSettled([loaded]);
+      return loaded;
+    },
+  };
+}

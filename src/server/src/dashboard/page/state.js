@@ -1,0 +1,167 @@
+// Keeps the state of the page after the `#` of its URL, so that links and the back button restore it, also behind a proxy's path prefix.
+
+import { DAY, HOUR, MINUTE, iso } from "./components/format.js";
+
+/** The relative time ranges, shortest first. @type {Record<string, {ms: number, words: string}>} */
+export const RANGES = {
+  "5m": { ms: 5 * MINUTE, words: "5 minutes" },
+  "15m": { ms: 15 * MINUTE, words: "15 minutes" },
+  "30m": { ms: 30 * MINUTE, words: "30 minutes" },
+  "1h": { ms: HOUR, words: "hour" },
+  "3h": { ms: 3 * HOUR, words: "3 hours" },
+  "6h": { ms: 6 * HOUR, words: "6 hours" },
+  "12h": { ms: 12 * HOUR, words: "12 hours" },
+  "24h": { ms: DAY, words: "24 hours" },
+  "2d": { ms: 2 * DAY, words: "2 days" },
+  "7d": { ms: 7 * DAY, words: "7 days" },
+  "14d": { ms: 14 * DAY, words: "14 days" },
+  "30d": { ms: 30 * DAY, words: "30 days" },
+  "90d": { ms: 90 * DAY, words: "90 days" },
+  "1y": { ms: 365 * DAY, words: "year" },
+};
+
+/** `/v1/top` returns curves for at most this many rows. */
+export const ROWS_MAX = 200;
+
+/** Links get truncated and edited, so an invalid value falls back to the default. @type {Record<keyof State, (text: string) => boolean>} */
+const VALIDATORS = {
+  view: text => text === "cluster",
+  app: () => true,
+  route: () => true,
+  range: text => Object.hasOwn(RANGES, text),
+  from: isTime,
+  to: isTime,
+  search: () => true,
+  by: text => /^(name|count|rate|error_rate|average|median|p95|p99|sum|p95_change)$/.test(text),
+  order: text => ["asc", "desc"].includes(text),
+  min: text => /^[1-9]\d{0,8}$/.test(text),
+  rows: text => /^[1-9]\d*$/.test(text) && Number(text) <= ROWS_MAX,
+  compare: text => ["day", "week"].includes(text),
+  scale: text => text === "log",
+  slo: text => /^\d{1,2}(\.\d{1,4})?$/.test(text) && Number(text) >= 1,
+  below: text => /^\d{1,9}(\.\d{1,3})?$/.test(text) && Number(text) > 0,
+  flagged: text => text === "all",
+  tz: isZone,
+  theme: text => ["light", "dark"].includes(text),
+  wall: text => text === "on",
+};
+
+/** @param {string} text */
+function isTime(text) {
+  return /^\d{4}-/.test(text) && Date.parse(text) >= 0 && Date.parse(text) < Date.UTC(2262);
+}
+
+/** @param {string} zone */
+function isZone(zone) {
+  try {
+    return Boolean(new Intl.DateTimeFormat("en", { timeZone: zone }));
+  } catch {
+    return false;
+  }
+}
+
+const systemZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const LOCAL_ZONE = systemZone && isZone(systemZone) ? systemZone : "UTC";
+
+/** Translates the parameters of links from earlier versions. @param {URLSearchParams} given */
+function upgradeLink(given) {
+  if (given.get("view") === "changes" && !given.has("app")) {
+    given.set("by", "p95_change");
+    given.set("range", given.get("range") === "24h" ? "24h" : "7d");
+    given.set("min", given.get("min") ?? "30");
+  }
+  const until = given.get("until") ?? "";
+  if (!isTime(until)) return;
+  given.set("from", iso(Date.parse(until) - (RANGES[given.get("range") ?? ""]?.ms ?? (given.has("app") ? DAY : HOUR))));
+  given.set("to", until);
+}
+
+/** @returns {State} */
+function parseState() {
+  const given = new URLSearchParams(location.hash.slice(1));
+  upgradeLink(given);
+  const entries = Object.entries(VALIDATORS).map(([name, isValid]) => {
+    const text = given.get(name);
+    return [name, text && isValid(text) ? text : ""];
+  });
+  const state = Object.fromEntries(entries);
+  const isAbsolute = Date.parse(state.from) < Date.parse(state.to);
+  return { ...state, ...(isAbsolute ? { range: "" } : { from: "", to: "" }), ...(state.app ? { view: "" } : { route: "" }) };
+}
+
+let parsed = { hash: location.hash, state: parseState() };
+
+export function currentState() {
+  if (parsed.hash !== location.hash) parsed = { hash: location.hash, state: parseState() };
+  return parsed.state;
+}
+
+/** Returns the link to the current state with some changes. @param {Partial<State>} changes */
+export function link(changes) {
+  const query = new URLSearchParams(Object.entries({ ...currentState(), ...changes }).filter(([, value]) => value));
+  return `#${String(query).replaceAll("%3A", ":")}`;
+}
+
+/**
+ * Returns the link to an app, a route or, without either, the overview. The time range is kept.
+ * @param {string} app
+ * @param {string} route
+ */
+export function subjectLink(app = "", route = "") {
+  const tableReset = app === currentState().app ? {} : { by: "", order: "", rows: "", min: "" };
+  return link({ ...tableReset, view: "", app, route });
+}
+
+/** @param {Partial<State>} changes */
+export function go(changes) {
+  location.hash = link(changes);
+}
+
+/** Returns the name of the relative range, which applies if `from` and `to` are empty. @param {State} state */
+export function rangeName(state) {
+  return state.range || "1h";
+}
+
+/** @param {State} state @returns {Span} */
+export function selectedSpan(state) {
+  if (state.from) return { from: Date.parse(state.from), to: Date.parse(state.to) };
+  const to = Math.ceil(Date.now() / MINUTE) * MINUTE;
+  return { from: to - RANGES[rangeName(state)].ms, to };
+}
+
+/** Extends a span to multiples of a step. @param {Span} span @param {number} stepMs @returns {Span} */
+export function widen({ from, to }, stepMs) {
+  return { from: Math.floor(from / stepMs) * stepMs, to: Math.ceil(to / stepMs) * stepMs };
+}
+
+/** Returns the state changes that select a span, in whole minutes. @param {Span} span */
+export function absoluteRange(span) {
+  const { from, to } = widen(span, MINUTE);
+  return { range: "", from: iso(from), to: iso(to) };
+}
+
+/** Returns the state changes that select the shortest relative range of at least this length. @param {number} ms */
+export function relativeRange(ms) {
+  return { range: Object.keys(RANGES).find(name => RANGES[name].ms >= ms) ?? "1y", from: "", to: "" };
+}
+
+/** Returns the state changes that double the time range. @param {State} state */
+export function zoomedOut(state) {
+  const { from, to } = selectedSpan(state);
+  const half = (to - from) / 2;
+  if (!state.from) return relativeRange(4 * half);
+  const end = Math.max(to, Math.min(to + half, Date.now()));
+  return absoluteRange({ from: end - 4 * half, to: end });
+}
+
+/** Returns the `compare` parameter. A shift that is shorter than the range would compare the range with itself. @param {State} state */
+export function comparisonOf(state) {
+  const { from, to } = selectedSpan(state);
+  return state.compare && to - from <= (state.compare === "day" ? DAY : 7 * DAY) ? state.compare : "previous";
+}
+
+/** @param {State} state */
+export function sortingOf(state) {
+  const by = state.by || "sum";
+  return { by, order: state.order || (by === "name" ? "asc" : "desc") };
+}

@@ -1,0 +1,80 @@
+// Imports a file that the user dropped or chose, and goes to the time of its events.
+
+import { ApiError, request } from "./api.js";
+import { counted, sentence } from "./components/format.js";
+import { listApps, rangeShowing, spanOfApps } from "./extent.js";
+import { setNotice } from "./notices.js";
+import { link } from "./state.js";
+
+/** The default of `body_bytes_max`. */
+const UPLOAD_BYTES_MAX = 16 * 1024 * 1024;
+const USE_SEND = "Import it with “hourmark send FILE”, which has no size limit and has options for any format.";
+
+/** Hashes a file with two 32-bit multiplicative hashes. `crypto.subtle` is unavailable on plain HTTP. @param {Uint8Array} data */
+function fingerprint(data) {
+  let first = 0x811c9dc5;
+  let second = 0x9e3779b9;
+  for (const byte of data) {
+    first = Math.imul(first ^ byte, 0x01000193);
+    second = Math.imul(second ^ (second >>> 15) ^ byte, 0x85ebca6b);
+  }
+  return [data.length, first >>> 0, second >>> 0].map(part => part.toString(16)).join("-");
+}
+
+/** @param {File} file @returns {Promise<IngestResponse>} */
+async function postFile(file) {
+  const body = new Uint8Array(await file.arrayBuffer());
+  // The same content always has the same producer and sequence number, so the cluster counts it once.
+  /** @type {Record<string, string>} */
+  const headers = {
+    "Content-Type": "application/octet-stream",
+    "Hourmark-Producer": `dashboard-${fingerprint(body)}`,
+    "Hourmark-Sequence": "1",
+  };
+  if (body[0] === 0x1f && body[1] === 0x8b) headers["Content-Encoding"] = "gzip";
+  if (body[0] === 0x28 && body[1] === 0xb5) headers["Content-Encoding"] = "zstd";
+  return (await request("v1/events", {}, { method: "POST", headers, body })).json();
+}
+
+/** @param {File} file @param {IngestResponse} response */
+function importReport(file, { accepted, duplicate, rejected, errors, warnings = [] }) {
+  const result =
+    duplicate && !accepted
+      ? `${file.name} was imported before, so nothing was counted twice.`
+      : `Imported ${counted(accepted, "event")} from ${file.name}.`;
+  const example = errors.length ? `, such as line ${errors[0].line}: ${errors[0].message}` : "";
+  return [result, ...(rejected ? [`Skipped ${counted(rejected, "invalid line")}${example}.`] : []), ...warnings.map(sentence)].join(" ");
+}
+
+/** @param {File} file */
+export async function importFile(file) {
+  if (file.size > UPLOAD_BYTES_MAX)
+    return setNotice("action", `${file.name} is larger than the 16 MiB that the dashboard can send. ${USE_SEND}`, "warn");
+  setNotice("action", `Importing ${file.name}…`);
+  try {
+    const before = new Set((await listApps("")).apps.map(app => JSON.stringify(app)));
+    const response = await postFile(file);
+    const { apps } = await listApps("");
+    const changed = apps.filter(app => !before.has(JSON.stringify(app)));
+    const span = await spanOfApps(changed.length ? changed : apps, {});
+    if (span) history.pushState(null, "", link({ ...rangeShowing(span), app: "", route: "", search: "" }));
+    dispatchEvent(new HashChangeEvent("hashchange"));
+    setNotice("action", importReport(file, response), response.rejected || response.warnings ? "warn" : "good");
+  } catch (error) {
+    const reason = error instanceof ApiError ? sentence(error.message) : "The browser cannot read it.";
+    const advice = error instanceof ApiError && error.isTransient ? "Drop it again. No event will be counted twice." : USE_SEND;
+    setNotice("action", `Cannot import ${file.name}. ${reason} ${advice}`, "bad");
+  }
+}
+
+/**
+ * Accepts a drop anywhere, but only while the view offers it, so that a slip cannot write to a cluster that is in use.
+ * @param {DragEvent} event
+ */
+export function handleDrag(event) {
+  const zone = document.querySelector(".dropzone");
+  if (!zone || !event.dataTransfer?.types.includes("Files")) return;
+  event.preventDefault();
+  zone.classList.toggle("active", event.type === "dragover");
+  if (event.type === "drop" && event.dataTransfer.files.length) importFile(event.dataTransfer.files[0]);
+}

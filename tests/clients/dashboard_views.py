@@ -1,0 +1,269 @@
+"""Tests the dashboard from an empty node to one with API keys. dashboard.py runs the tests in order on the same node."""
+
+import re
+import urllib.error
+import urllib.request
+
+from browsing import DAY, HOUR, MINUTE, Event, cells, chart, click, hourmark, iso, loaded, names, ndjson, now, send, skip_pause, tile
+from playwright.sync_api import expect
+
+MARKUP = '<img src=x onerror="document.title=1">&amp; #/?'
+# 2025-03-10T12:00:00Z, a Monday.
+LONG_AGO = 1_741_608_000_000
+SLOWEST_FIRST = ["checkout", "search", "cart", MARKUP]
+
+DROP = """([name, text, copies]) => {
+  const dataTransfer = new DataTransfer();
+  dataTransfer.items.add(new File([text.repeat(copies)], name));
+  document.body.dispatchEvent(new DragEvent("drop", {dataTransfer, bubbles: true, cancelable: true}));
+}"""
+
+
+def two_weeks(at, count):
+    """Checkout takes three times as long as a week before, cart half as long, and search as long."""
+    times = {"checkout": (300, 100), "cart": (20, 40), "search": (50, 50)}
+    return [Event(app, at - weeks * 7 * DAY, times[app][weeks]) for app in times for weeks in (0, 1) for _ in range(count)]
+
+
+def a_new_user_drops_an_old_file(page, url):
+    page.goto(f"{url}/#tz=Europe/Paris")
+    for command in f"curl -sS '{url}/v1/events'", f"hourmark send --server {url}", "hourmark dev --demo":
+        expect(page.locator(".message")).to_contain_text(command)
+    page.evaluate(DROP, ["big.log", "x" * 1024, 16 * 1024 + 1])
+    expect(page.get_by_role("status")).to_contain_text(re.compile("big.log is larger than .*hourmark send"))
+    page.evaluate(DROP, ["notes.txt", "not an event\n", 1])
+    expect(page.get_by_role("status")).to_contain_text(re.compile("Cannot import notes.txt.*hourmark send"))
+    text = ndjson(two_weeks(LONG_AGO, 300))
+    page.evaluate(DROP, ["old.ndjson", text, 1])
+    expect(page.get_by_role("status")).to_contain_text("Imported 1,800 events from old.ndjson")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[:3])
+    expect(page.locator(".coverage")).to_contain_text("Mon 3 Mar 2025, 13:00 – Mon 10 Mar 2025, 14:00 · Europe/Paris")
+    click(page, "1h")
+    page.locator("input[type=file]").set_input_files({"name": "copy.ndjson", "mimeType": "text/plain", "buffer": text.encode()})
+    expect(page.get_by_role("status")).to_contain_text("copy.ndjson was imported before")
+    click(page, "1h")
+    click(page, "Go to the latest data")
+    expect(cells(page, "checkout").first).to_have_text("600")
+
+
+def an_old_link_to_changes_shows_what_got_slower(page, url):
+    page.goto(f"{url}/#view=changes&until=2025-03-10T13:00:00Z")
+    expect(page.locator("th[aria-sort=descending]")).to_have_text("p95 change")
+    expect(names(page)).to_have_text(["checkout", "search", "cart"])
+    expect(page.locator("td .change")).to_have_text(["↑3× higher", "same", "↓50% lower"])
+    expect(page.locator("td .change")).to_have_class(["change bad", "change plain", "change good"])
+    page.goto(f"{url}/#view=changes&range=24h&until=2025-03-10T13:00:00Z")
+    expect(page.locator("td .change")).to_have_text(["–"] * 3)
+
+
+def ranges_follow_the_time_zone_and_fall_back_to_hours(page, url):
+    page.goto(f"{url}/#tz=Europe/Paris")
+    page.locator("summary").click()
+    # Clocks in Paris went forward on that day.
+    page.get_by_label("From", exact=True).fill("2025-03-29T23:00")
+    page.get_by_label("To", exact=True).fill("2025-03-31T00:00")
+    page.get_by_role("button", name="Apply").click()
+    expect(page.locator(".coverage")).to_contain_text("Sat 29 Mar 2025, 23:00 – Mon 31 Mar 2025, 00:00")
+    click(page, "Europe/Paris")
+    expect(page.locator(".coverage")).to_contain_text("Sun 30 Mar 2025, 07:00 – Mon 31 Mar 2025, 07:00 · Asia/Tokyo")
+    click(page, "Asia/Tokyo")
+    click(page, "Earlier")
+    expect(page.locator(".coverage")).to_contain_text("Fri 28 Mar 2025, 22:00 – Sat 29 Mar 2025, 22:00 · UTC")
+    for view in "", "app=cart":
+        page.goto(f"{url}/#{view}&from=2025-03-10T12:10:00Z&to=2025-03-10T12:20:00Z&tz=Asia/Kolkata")
+        expect(page.locator(".coverage")).to_contain_text("Mon 10 Mar 2025, 17:30 – 18:30 · Asia/Kolkata · rounded to whole hours · 1 h")
+        expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile("Requests (900|300)$"))
+
+
+def apps_are_sorted_and_searched_and_links_keep_that(page, url):
+    send(url, [*two_weeks(now() - MINUTE, 40), Event(MARKUP, now(), 12.75)])
+    page.goto(f"{url}/#range=never&by=nothing&tz=Nowhere&until=x&from=x&rows=0&compare=week")
+    expect(names(page)).to_have_text(SLOWEST_FIRST)
+    expect(cells(page, "checkout")).to_have_text(["40", "40 /min", "–", *["300 ms"] * 3, "12 s", "↑3× higher", ""])
+    # Forty events say too little about p95.
+    expect(page.locator("td .change.bad")).to_have_count(0)
+    expect(page.get_by_text("121 total")).to_be_visible()
+    click(page, "p50")
+    expect(page.locator("th[aria-sort=descending]")).to_have_text("p50")
+    page.keyboard.press("Enter")
+    expect(names(page)).to_have_text(SLOWEST_FIRST[::-1])
+    page.keyboard.press("/")
+    page.keyboard.type("CH")
+    expect(names(page)).to_have_text(["search", "checkout"])
+    page.go_back()
+    expect(page.get_by_role("searchbox")).to_have_value("")
+    page.go_forward()
+    click(page, "Switch to dark theme")
+    page.reload()
+    expect(names(page)).to_have_text(["search", "checkout"])
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+    page.get_by_role("searchbox").fill("nobody")
+    click(page, "Show all apps")
+    page.get_by_label("Minimum number of requests").select_option("30")
+    expect(names(page)).to_have_text(["cart", "search", "checkout"])
+    page.get_by_role("searchbox").fill("check")
+    page.keyboard.press("Enter")
+    expect(page.locator("h1 bdi")).to_have_text("checkout")
+
+
+def an_app_with_one_event_and_any_name_is_live(page, url):
+    page.goto("about:blank")
+    page.clock.install()
+    page.goto(f"{url}/#range=6h")
+    click(page, MARKUP)
+    expect(page).to_have_title(f"{MARKUP} · Hourmark")
+    expect(page.locator("h1 bdi")).to_have_text(MARKUP)
+    expect(tile(page, "p99")).to_have_text("12.8 ms")
+    chart(page, "Duration").focus()
+    earliest = now() // (5 * MINUTE) * (5 * MINUTE) - 3 * HOUR
+    send(url, [Event(MARKUP, earliest, 2500, 200, f"/{MARKUP[:38]}"), Event("abc\u202edef ", earliest, 1)])
+    page.clock.fast_forward("02:00")
+    expect(tile(page, "Total time")).to_have_text("2.51 s")
+    expect(chart(page, "Duration")).to_be_focused()
+    expect(names(page)).to_contain_text(["<img"])
+    expect(page.locator("img")).to_have_count(0)
+    page.goto(f"{url}/#from={iso(earliest)}&to={iso(earliest + 5 * MINUTE)}")
+    expect(names(page)).to_have_text([MARKUP, "abc‹U+202E›def␣"])
+    click(page, MARKUP)
+    chart(page, "Duration").press("Home")
+    expect(chart(page, "Duration")).to_have_attribute("aria-valuetext", re.compile("p99 2.5 s, p95 2.5 s, p50 2.5 s$"))
+    page.goto(f"{url}/#app=check")
+    expect(page.get_by_role("heading", name="App not found")).to_be_visible()
+
+
+def a_load_test_has_its_true_rate_in_any_range(page, url):
+    # Ten minutes at two requests per second, across the end of an hour and not in whole minutes.
+    start = now() // HOUR * HOUR - 4 * HOUR - 3 * MINUTE - 30_000
+    send(url, [Event("load", start + 500 * number, 80, 200, "/run") for number in range(1200)])
+    for name in "6h", "1y":
+        page.goto(f"{url}/#range={name}")
+        loaded(page)
+        expect(cells(page, "load").nth(1)).to_have_text("2 /s")
+        click(page, "load")
+        expect(tile(page, "Rate")).to_have_text("2 /s")
+        expect(cells(page, "/run").nth(1)).to_have_text("2 /s")
+
+
+def the_end_of_a_dropped_file_is_not_a_silence(page, url):
+    end = now() // HOUR * HOUR - 3 * DAY + 20 * MINUTE
+    for app, hours in ("short", 2), ("long", 7):
+        page.goto(f"{url}/#from=2020-01-01T00:00:00Z&to=2020-01-02T00:00:00Z")
+        expect(page.locator(".dropzone")).to_be_visible()
+        page.evaluate(DROP, [app, ndjson(Event(app, at, 10) for at in range(end - hours * HOUR, end, MINUTE // 2)), 1])
+        expect(page).to_have_url(re.compile(f"to={iso(end)}"))
+        expect(page.get_by_role("region", name="Needs attention")).to_contain_text("Nothing needs attention")
+
+
+def the_running_minute_is_not_a_drop_in_traffic(page, url):
+    page.goto(f"{url}/#app=checkout&range=15m")
+    expect(chart(page, "Rate")).to_have_attribute("aria-valuetext", re.compile(r"\(in progress\): Requests 0$"))
+
+
+def long_lists_grow_and_all_views_fit_a_phone(page, url):
+    long = "long-" * 30
+    send(url, [Event(f"{long}{number}", now(), 1, 200, f"/{long}") for number in range(40)])
+    page.route("**/v1/cluster", lambda route: route.fulfill(json={**route.fetch().json(), "notice": MARKUP}))
+    page.set_viewport_size({"width": 360, "height": 700})
+    page.goto(url)
+    expect(names(page)).to_have_count(25)
+    click(page, "Show more")
+    expect(names(page)).to_have_count(44)
+    for view, table in ("", "Apps"), (f"app={long}0", "Routes"), ("view=cluster", "Nodes"):
+        page.goto(f"{url}/#{view}")
+        expect(page.get_by_role("table", name=table)).to_be_visible()
+        expect(page.get_by_role("banner")).to_contain_text(MARKUP)
+        expect(page.locator(".health .status")).to_be_in_viewport(ratio=1)
+        assert page.evaluate("document.documentElement.scrollWidth") == 360, view
+
+
+def quarantined_entries_are_listed(page, url):
+    # No event that a node accepts gets quarantined.
+    entry = {"partition": 1, "offset": 77, "events": 3, "bytes": 90, "reason": MARKUP}
+    page.route("**/v1/quarantine", lambda route: route.fulfill(json={"entries": [entry]}))
+    page.goto(f"{url}/#view=cluster")
+    expect(page.get_by_role("table", name="Quarantine").locator("td")).to_have_text(["1", "77", "3", MARKUP])
+    expect(page.get_by_text("3 events not counted")).to_be_visible()
+
+
+def local_data_is_labeled_until_queries_work_again(page, url):
+    linearizable = re.compile(r"/v1/(top|series)\?(?!.*consistency=local)")
+    problem = {"code": "unavailable", "detail": "some nodes are too old for this query"}
+    page.route(linearizable, lambda route: route.fulfill(status=503, json=problem))
+    # A slow page pauses long between refreshes. Here every pause is too long, so only the health check can remove the banner.
+    page.add_init_script("{ let calls = 0; performance.now = () => 1e6 * calls++; }")
+    page.goto(url)
+    loaded(page)
+    skip_pause(page)
+    expect(names(page).first).to_be_visible()
+    expect(page.get_by_role("status")).to_contain_text("Up-to-date results are unavailable. Showing this node's local data")
+    page.unroute(linearizable)
+    expect(page.get_by_role("status")).to_be_empty()
+
+
+def error_response(url, headers):
+    try:
+        urllib.request.urlopen(urllib.request.Request(url, headers=headers))
+    except urllib.error.HTTPError as error:
+        return error.code, error.headers, error.read()
+    raise AssertionError(f"{url} responds without a key")
+
+
+def sign_in(page, key):
+    page.get_by_label("API key", exact=True).fill(key)
+    page.keyboard.press("Enter")
+
+
+def a_cluster_with_keys_asks_for_one(page, url):
+    def create(arguments):
+        return hourmark(url, "key", "create", *arguments.split()).strip()
+
+    with urllib.request.urlopen(url) as response:
+        policy, open_page = response.headers["Content-Security-Policy"], response.read()
+    writer, tenant = create("writer --can write"), create("tenant --can read --apps ca*")
+    reader, admin = create("reader --can read"), create("ops --can admin")
+    status, headers, body = error_response(url, {"Accept": "text/html"})
+    assert (status, headers.get_all("WWW-Authenticate"), headers["Content-Security-Policy"], body) == (401, ["Bearer"], policy, open_page)
+    assert error_response(f"{url}/v1/top", {"X-Requested-With": "fetch"})[1].get_all("WWW-Authenticate") == ["Bearer"]
+    assert error_response(f"{url}/v1/top", {"Accept": "text/html"})[1]["WWW-Authenticate"].startswith("Basic")
+
+    page.goto(url)
+    for key, words in ("wrong", "The API key is invalid"), (writer, "lacks the required permission: read"):
+        sign_in(page, key)
+        expect(page.get_by_role("alert")).to_contain_text(words)
+    sign_in(page, tenant)
+    expect(names(page)).to_have_text(["cart"])
+    click(page, "Cluster")
+    page.reload()
+    expect(page.get_by_role("heading", name="This API key cannot view the cluster")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 0 and tenant not in page.url
+    page.get_by_role("button", name="Sign out").click()
+    page.get_by_label("Remember the key on this device").check()
+    sign_in(page, reader)
+    expect(page.get_by_text("Viewing quarantined entries requires an admin key")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 1
+    hourmark(url, "key", "remove", "reader", "--key", admin)
+    skip_pause(page)
+    sign_in(page, admin)
+    expect(page.get_by_text("This node has no quarantined log entries")).to_be_visible()
+    assert page.evaluate("localStorage.length") == 0
+
+
+# A test that replaces a clock is the last one in its tab.
+TESTS_BY_TAB = [
+    [
+        a_new_user_drops_an_old_file,
+        an_old_link_to_changes_shows_what_got_slower,
+        ranges_follow_the_time_zone_and_fall_back_to_hours,
+        apps_are_sorted_and_searched_and_links_keep_that,
+        the_running_minute_is_not_a_drop_in_traffic,
+        an_app_with_one_event_and_any_name_is_live,
+    ],
+    [
+        a_load_test_has_its_true_rate_in_any_range,
+        the_end_of_a_dropped_file_is_not_a_silence,
+        quarantined_entries_are_listed,
+        long_lists_grow_and_all_views_fit_a_phone,
+        local_data_is_labeled_until_queries_work_again,
+    ],
+    [a_cluster_with_keys_asks_for_one],
+]
