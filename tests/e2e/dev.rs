@@ -1,6 +1,6 @@
-//! `hourmark dev`, while its nodes are killed and started again by hand.
+//! `hourmark dev`, while its nodes are killed and started again by hand, and its demo.
 
-use crate::support::{binary, eventually, request, reserve_ports};
+use crate::support::{binary, eventually, hourmark, request, reserve_ports};
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
 
@@ -71,6 +71,36 @@ fn a_node_that_was_brought_back_counts_and_outlives_the_others() {
     back.0.wait().unwrap();
     let status = eventually("its end", || dev.0.try_wait().unwrap());
     assert!(status.code() == Some(1) && told().contains("all nodes have exited"), "{}", told());
+}
+
+/// An unoptimized build takes too long for the whole week, so this stops the demo while it loads.
+#[test]
+fn the_demo_loads_labeled_history_and_leaves_no_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let port = reserve_ports(2).to_string();
+    let arguments = ["dev", "--demo", "--nodes", "1", "--base-port", &port];
+    let kept = directory.path().join("kept").display().to_string();
+    let rejected = hourmark(&[&arguments[..], &["--data-dir", &kept]].concat());
+    assert_eq!(rejected.status.code(), Some(2), "generated events must stay out of data that is kept");
+
+    let mut command = dev_command();
+    command.args(arguments).env("TMPDIR", directory.path());
+    let mut dev = Ended(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let address = format!("127.0.0.1:{port}");
+    let get = |path: &str| request(&address, "GET", path, &[], &[]).filter(|response| response.status == 200);
+    let now = jiff::Timestamp::now();
+    let hours_ago = |hours| now - jiff::SignedDuration::from_hours(hours);
+    let last_week = format!("/v1/top?from={:.0}&to={:.0}", hours_ago(8 * 24), hours_ago(7 * 24));
+    let top = eventually("last week's events", || {
+        get(&last_week).map(|response| response.body).filter(|top| top["total"]["count"].as_u64() > Some(40_000))
+    });
+    assert!(top["app_count"] == 9 && top["total"]["late"] == 0, "{top}");
+    assert!(top["total"]["error_count"].as_u64() > Some(0), "{top}");
+    assert_eq!(get("/v1/cluster").unwrap().body["notice"], "Demo: all data is generated");
+
+    signal(dev.0.id(), "-TERM");
+    assert!(eventually("its end", || dev.0.try_wait().unwrap()).success());
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 }
 
 #[tokio::test]

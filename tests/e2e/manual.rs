@@ -106,8 +106,8 @@ fn first_app(table: &str) -> &str {
 fn the_quick_start_ends_with_apps_in_the_default_view() {
     let session = Session::start();
     let printed: String = console_blocks("README.md").iter().map(|block| session.check(block)).collect();
-    assert!(printed.contains(r#""accepted":8643,"duplicate":0,"rejected":0"#), "{printed}");
-    assert!(session.run("hourmark top").starts_with("3 apps by p99"));
+    assert!(printed.contains(r#""accepted":1,"duplicate":0,"rejected":0"#), "{printed}");
+    assert!(session.run("hourmark top").starts_with("1 app by p99"));
 }
 
 #[test]

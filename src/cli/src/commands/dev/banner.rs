@@ -16,10 +16,10 @@ pub fn text(plans: &[Plan], directory: &Directory) -> String {
 
 fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
     let (first, last) = (&plans[0], &plans[plans.len() - 1]);
-    let addresses: String = plans.iter().map(|plan| format!("  {:<10}  {}\n", plan.name, plan.url())).collect();
+    let addresses = addresses(plans);
     let nodes = if plans.len() == 1 { "One node is".to_owned() } else { format!("{} nodes are", plans.len()) };
     format!(
-        "\n{nodes} up and ready for events.\n{data}\n\n{addresses}  dashboard   {url}/\n\n\
+        "\n{nodes} up and ready for events.\n{data}\n\n{addresses}\n\
          Send an event:\n  \
          curl -sS {url}/v1/events -H 'Content-Type: application/x-ndjson' -d '{{\"app_id\":\"checkout\",\"timestamp\":\"{now}\",\"response_time_ms\":12.75}}'\n\
          Send your own log file or load test results:\n  {program} send FILE --server {url}\n\
@@ -27,10 +27,17 @@ fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
          {program} top --compare week --by p95_change --server {url}\n\
          Show one app by hour:\n  {program} query checkout --server {last_url}\n\
          Show the cluster status:\n  {program} status --server {url}\n\n\
+         To explore generated data instead, stop this cluster and run:\n  {program} dev --demo\n\n\
          Ctrl-C stops all nodes.\n",
         url = first.url(),
         last_url = last.url(),
     )
+}
+
+/// The addresses of the nodes and of the dashboard, one per line.
+pub fn addresses(plans: &[Plan]) -> String {
+    let nodes: String = plans.iter().map(|plan| format!("  {:<10}  {}\n", plan.name, plan.url())).collect();
+    format!("{nodes}  dashboard   {}/\n", plans[0].url())
 }
 
 /// The text that is printed when a node ended by itself.
@@ -105,6 +112,7 @@ mod tests {
             r#"-d '{"app_id":"checkout","timestamp":"2026-11-22T20:15:03.123Z","response_time_ms":12.75}'"#,
             "target/release/hourmark top --server http://127.0.0.1:3600\n",
             "target/release/hourmark query checkout --server http://127.0.0.1:3610\n",
+            "target/release/hourmark dev --demo\n",
         ] {
             assert!(text.contains(part), "{part} is missing in:\n{text}");
         }

@@ -6,6 +6,7 @@
 
 mod banner;
 mod child;
+mod demo;
 mod directory;
 mod fleet;
 
@@ -34,6 +35,8 @@ const EXIT_SETTLE: Duration = Duration::from_millis(200);
 Examples:
   # Three nodes with temporary data
   hourmark dev
+  # The same, with generated data and an incident to explore
+  hourmark dev --demo
   # Keep the data for the next run
   hourmark dev --data-dir cluster
   hourmark dev --nodes 1
@@ -43,6 +46,9 @@ Examples:
 The nodes serve HTTP on ports 3600, 3610, 3620 and so on. Each node uses the next port for cluster traffic. To see how the cluster \
 handles a failure, kill a node's process: the others keep running, and this command prints how to restart the node.")]
 pub struct Arguments {
+    /// Load a week of generated data for a small shop, keep sending live traffic, and stage an incident. The data is always temporary
+    #[arg(long, conflicts_with = "data_dir")]
+    demo: bool,
     /// Number of nodes
     #[arg(long, value_name = "NUMBER", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
@@ -64,7 +70,7 @@ pub struct Arguments {
 pub async fn run(arguments: &Arguments) -> Outcome {
     let directory = Directory::open(arguments.data_dir.as_deref(), arguments.nodes)?;
     let plans: Vec<_> = (1..=arguments.nodes).map(|number| plan(arguments, &directory, number)).collect();
-    let (outcome, left) = run_in(&directory, &plans).await;
+    let (outcome, left) = run_in(arguments, &directory, &plans).await;
     if left == 0 {
         directory.close();
     } else {
@@ -77,12 +83,16 @@ pub async fn run(arguments: &Arguments) -> Outcome {
 }
 
 /// Runs the cluster; also returns how many nodes still run that the user started by hand.
-async fn run_in(directory: &Directory, plans: &[Plan]) -> (Outcome, usize) {
+async fn run_in(arguments: &Arguments, directory: &Directory, plans: &[Plan]) -> (Outcome, usize) {
     let mut fleet = match Fleet::new(plans) {
         Ok(fleet) => fleet,
         Err(failure) => return (Err(failure), 0),
     };
-    let outcome = live(&mut fleet, plans, directory).await;
+    let outcome = if arguments.demo {
+        run_demo(&mut fleet, plans, directory).await
+    } else {
+        run_plain(&mut fleet, plans, directory).await
+    };
     fleet.stop().await;
     (outcome, fleet.present(plans).await)
 }
@@ -95,11 +105,27 @@ fn plan(arguments: &Arguments, directory: &Directory, number: u16) -> Plan {
     }
 }
 
-async fn live(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
+async fn run_plain(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
     if !fleet.start(plans, directory.is_fresh()).await? {
         return Ok(());
     }
     output::print(&banner::text(plans, directory))?;
+    watch(fleet, plans, directory).await
+}
+
+async fn run_demo(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
+    demo::label(plans)?;
+    if !fleet.start(plans, directory.is_fresh()).await? {
+        return Ok(());
+    }
+    tokio::select! {
+        outcome = watch(fleet, plans, directory) => outcome,
+        outcome = demo::run(plans) => outcome,
+    }
+}
+
+/// Reports nodes that exit, until a signal comes or no node is left.
+async fn watch(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {
     loop {
         let event = tokio::select! {
             event = fleet.event() => Some(event),

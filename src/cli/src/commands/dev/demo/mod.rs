@@ -1,0 +1,148 @@
+//! `hourmark dev --demo`: sends a week of generated history to a new cluster, and then live traffic.
+
+mod shop;
+mod traffic;
+
+use super::child::Plan;
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output;
+use crate::process::{program, tell};
+use cluster::environment::{SystemClock, WallClock};
+use hourmark_client::{Client, Error, Events};
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::Instant;
+use traffic::{DAY, HOUR, INCIDENT_AGE, INCIDENT_LENGTH, INCIDENT_PERIOD, MINUTE, Traffic};
+
+/// The dashboard's label.
+const NOTICE: &str = "Demo: all data is generated";
+
+/// A little more than a week, so that the last hours can be compared with the week before.
+const HISTORY: u64 = 7 * DAY + 4 * HOUR;
+
+/// How long a query may wait, which includes aggregating the history on a slow machine.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Gives each node the notice for its dashboard. Call this before the nodes start.
+pub fn label(plans: &[Plan]) -> Outcome {
+    for plan in plans {
+        let path = plan.data_dir.join(hourmark_node::NOTICE_FILE);
+        std::fs::create_dir_all(&plan.data_dir)
+            .and_then(|()| std::fs::write(&path, NOTICE))
+            .map_err(|error| Failure::io(format!("writing {}", path.display()), &error))?;
+    }
+    Ok(())
+}
+
+/// Loads the history, prints the banner, and sends live traffic. Returns only if the history cannot be loaded.
+pub async fn run(plans: &[Plan]) -> Outcome {
+    let client = Client::new(&plans.iter().map(Plan::url).collect::<Vec<_>>())?;
+    check_is_own(&client.ask::<Value>("/v1/cluster", TIMEOUT).await?, plans.len())?;
+    let start = now();
+    let first = start - start % HOUR - HISTORY;
+    let mut feed = Feed { client, traffic: Traffic::starting_at(start), next: first, sequence: 0, has_warned: false };
+
+    tell("loading a week of generated history");
+    let style = ProgressStyle::with_template("{bar:30} {percent:>3} %").expect("the template is a valid constant");
+    let bar = ProgressBar::new(start - first).with_style(style);
+    while feed.next < start {
+        feed.send_batch(start).await?;
+        bar.set_position(feed.next - first);
+    }
+    // A query waits until all acknowledged events are aggregated.
+    feed.client.ask::<Value>("/v1/top?limit=1", TIMEOUT).await?;
+    bar.finish_and_clear();
+    output::print(&banner(plans, &program()))?;
+
+    // Returning would delete the cluster, although the user may only have created an API key.
+    if let Err(error) = feed.send_live().await {
+        tell(format_args!("warning: the generated traffic has stopped, but the nodes keep running: {error}"));
+    }
+    std::future::pending().await
+}
+
+/// Sends the traffic in time order, one request at a time, so that no event is late.
+struct Feed {
+    client: Client,
+    traffic: Traffic,
+    /// The first second that has not been sent.
+    next: u64,
+    sequence: u64,
+    has_warned: bool,
+}
+
+impl Feed {
+    /// Sends each second when it has passed. Returns only if that fails.
+    async fn send_live(&mut self) -> Result<(), Error> {
+        loop {
+            let end = now();
+            while self.next < end {
+                self.send_batch(end).await?;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Sends the seconds before `end`, but stops at a full hour: a batch is grouped by app, so its hours would be out of order.
+    async fn send_batch(&mut self, end: u64) -> Result<(), Error> {
+        let end = end.min(self.next - self.next % HOUR + HOUR);
+        self.sequence += 1;
+        let events = (self.next..end).flat_map(|second| self.traffic.events(second));
+        let batch = Events::batch("hourmark-demo", self.sequence, events);
+        // The deadline keeps moving, so the traffic resumes without a gap after the user has killed and restarted nodes.
+        let receipt = self.client.send(&batch, || Instant::now() + TIMEOUT).await?;
+        if let Some(error) = receipt.errors.first().filter(|_| !self.has_warned) {
+            tell(format_args!("warning: the nodes reject some generated events: {}", error.message));
+            self.has_warned = true;
+        }
+        self.next = end;
+        Ok(())
+    }
+}
+
+/// Fails unless `cluster`, the response of `/v1/cluster`, has only the demo's nodes. Their settings could make them join another cluster.
+fn check_is_own(cluster: &Value, nodes: usize) -> Outcome {
+    if cluster["notice"] == NOTICE && cluster["nodes"].as_array().is_some_and(|all| all.len() == nodes) {
+        return Ok(());
+    }
+    let message = "the nodes belong to an existing cluster, so no generated events were sent; remove `join` and \
+                   `data_dir` from the nodes' flags and configuration file";
+    Err(Failure::new(Exit::Usage, message))
+}
+
+/// Returns the seconds since the Unix epoch.
+fn now() -> u64 {
+    WallClock::new(SystemClock).now_ms() / 1000
+}
+
+fn banner(plans: &[Plan], program: &str) -> String {
+    format!(
+        "\nThe demo is ready. All data is generated: a week of a small shop, and live traffic.\n\n\
+         {addresses}\n\
+         An incident began {age} minutes ago: POST /orders of checkout is six times slower,\n\
+         and POST /charges of payments often fails. It lasts {length} minutes, and returns\n\
+         every {period} hours.\n\n\
+         Show what needs attention:\n  {program} top --attention --server {url}\n\
+         Rank the routes of checkout:\n  {program} top --app checkout --group-by route --last 10m --server {url}\n\n\
+         Ctrl-C stops all nodes and deletes the data.\n",
+        addresses = super::banner::addresses(plans),
+        age = INCIDENT_AGE / MINUTE,
+        length = INCIDENT_LENGTH / MINUTE,
+        period = INCIDENT_PERIOD / HOUR,
+        url = plans[0].url(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn generated_events_go_only_to_the_nodes_of_the_demo() {
+        assert!(check_is_own(&json!({"notice": NOTICE, "nodes": [{}]}), 1).is_ok());
+        assert!(check_is_own(&json!({"notice": NOTICE, "nodes": [{}, {}]}), 1).is_err());
+        assert!(check_is_own(&json!({"nodes": [{}]}), 1).is_err());
+    }
+}

@@ -1,0 +1,222 @@
+//! Generates the shop's requests. They depend only on the second and on when the demo started, so history and live traffic agree.
+
+use super::shop::{Route, SERVICES, Service};
+use hourmark_model::domain::{Details, Event, EventTime, Outcome, ResponseTime, Weight};
+use std::f64::consts::TAU;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Times in this module are seconds since the Unix epoch.
+pub const MINUTE: u64 = 60;
+pub const HOUR: u64 = 60 * MINUTE;
+pub const DAY: u64 = 24 * HOUR;
+
+/// How old the staged incident is when the demo starts.
+pub const INCIDENT_AGE: u64 = 10 * MINUTE;
+/// How long the staged incident lasts.
+pub const INCIDENT_LENGTH: u64 = 45 * MINUTE;
+/// How often the staged incident returns. It must stay rare, or it would become the usual behavior.
+pub const INCIDENT_PERIOD: u64 = 5 * HOUR;
+
+/// The traffic of one run of the demo.
+pub struct Traffic {
+    /// When the staged incident first begins.
+    onset: u64,
+}
+
+/// What is wrong with a route.
+#[derive(Clone, Copy)]
+enum Fault {
+    /// Requests take this many times as long.
+    Slow(f64),
+    /// This share of the requests fails quickly.
+    Failing(f64),
+}
+
+impl Traffic {
+    /// Returns the traffic of a demo that starts at `now`.
+    pub fn starting_at(now: u64) -> Traffic {
+        Traffic { onset: now - now % MINUTE - INCIDENT_AGE }
+    }
+
+    /// Returns the requests of one second.
+    pub fn events(&self, second: u64) -> impl Iterator<Item = Event<'static>> {
+        let load = load(second);
+        SERVICES.iter().zip(0..).flat_map(move |(service, number)| {
+            let mut random = Random::new(second, number);
+            let drift = drift(second, number);
+            let count = (service.night_rate / 60.0 * load * (1.0 + 0.08 * drift) + random.uniform()) as u32;
+            // A busy service is a little slower.
+            let slowdown = 0.85 + 0.1 * load + 0.05 * drift;
+            (0..count).map(move |_| self.request(service, second, slowdown, &mut random))
+        })
+    }
+
+    fn request(&self, service: &Service, second: u64, slowdown: f64, random: &mut Random) -> Event<'static> {
+        let route = pick(service.routes, random.uniform());
+        let (status, median_ms) = response(route, self.fault(service, route, second), random);
+        let tail = if random.uniform() < 0.012 { 2.0 + 4.0 * random.uniform() } else { 1.0 };
+        let ms = median_ms * slowdown * tail * (0.35 * random.normal()).exp();
+        Event {
+            app_id: service.name,
+            time: EventTime(second * 1000 + (random.uniform() * 1000.0) as u64),
+            // Steps of 10 µs keep batches small.
+            response_time: ResponseTime((ms * 100.0) as u64 * 10_000),
+            details: Details {
+                method: route.method,
+                route: route.path,
+                outcome: Outcome::new(Some(status.into()), None),
+                weight: Weight::ONE,
+            },
+        }
+    }
+
+    fn fault(&self, service: &Service, route: &Route, second: u64) -> Option<Fault> {
+        let is_staged = second.checked_sub(self.onset).is_some_and(|age| age % INCIDENT_PERIOD < INCIDENT_LENGTH);
+        let is_past = |ago: u64, length: u64| (self.onset - ago..self.onset - ago + length).contains(&second);
+        match (service.name, route.path) {
+            ("checkout", "/orders") if is_staged => Some(Fault::Slow(6.0)),
+            ("payments", "/charges") if is_staged => Some(Fault::Failing(0.6)),
+            ("search", "/search") if is_past(15 * HOUR, 50 * MINUTE) => Some(Fault::Slow(4.0)),
+            ("inventory", _) if is_past(3 * DAY + 7 * HOUR, 25 * MINUTE) => Some(Fault::Failing(0.4)),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the status of a request, and the median response time of requests like it.
+fn response(route: &Route, fault: Option<Fault>, random: &mut Random) -> (u16, f64) {
+    let median_ms = match fault {
+        Some(Fault::Failing(share)) if random.uniform() < share => {
+            return (if random.uniform() < 0.8 { 503 } else { 500 }, 4.0);
+        }
+        Some(Fault::Slow(factor)) => route.median_ms * factor,
+        _ => route.median_ms,
+    };
+    let (client_status, client_share) = route.client_error;
+    if random.uniform() < 0.001 {
+        (500, median_ms)
+    } else if random.uniform() < client_share {
+        (client_status, median_ms / 3.0)
+    } else if random.uniform() < route.cached {
+        (if random.uniform() < 0.25 { 304 } else { route.status }, median_ms / 15.0)
+    } else {
+        (route.status, median_ms)
+    }
+}
+
+/// Picks a route by its share. `chance`: 0 to 1.
+fn pick(routes: &[Route], mut chance: f64) -> &Route {
+    let found = routes.iter().find(|route| {
+        chance -= route.share;
+        chance < 0.0
+    });
+    found.unwrap_or(&routes[0])
+}
+
+/// Returns the traffic relative to the night: 1 at 03:00 UTC, and about 2 at 15:00 UTC, with most on weekends.
+fn load(second: u64) -> f64 {
+    let wave = |period: u64, peak: u64| (((second - peak) % period) as f64 / period as f64 * TAU).cos();
+    // The epoch began on a Thursday.
+    let weekly = 1.0 + 0.25 * wave(7 * DAY, 3 * DAY);
+    1.0 + weekly * (1.0 + wave(DAY, 15 * HOUR)) / 2.0
+}
+
+/// Returns a number from -1 to 1 that wanders slowly, so that no two services or days look alike.
+fn drift(second: u64, service: u64) -> f64 {
+    const STEP: u64 = 40 * MINUTE;
+    let at = |step| Random::new(step, service).uniform() * 2.0 - 1.0;
+    let progress = (second % STEP) as f64 / STEP as f64;
+    at(second / STEP) * (1.0 - progress) + at(second / STEP + 1) * progress
+}
+
+/// A seeded sequence of random numbers.
+struct Random(u64);
+
+impl Random {
+    fn new(time: u64, service: u64) -> Random {
+        Random(xxh3_64_with_seed(&time.to_le_bytes(), service))
+    }
+
+    /// Returns a number from 0 up to, but not including, 1.
+    fn uniform(&mut self) -> f64 {
+        self.0 = self.0.wrapping_add(1);
+        (xxh3_64_with_seed(&self.0.to_le_bytes(), 0) >> 11) as f64 / (1u64 << 53) as f64
+    }
+
+    /// Returns a number that is close to normally distributed, with mean 0 and variance 1.
+    fn normal(&mut self) -> f64 {
+        (self.uniform() + self.uniform() + self.uniform() + self.uniform() - 2.0) * 3f64.sqrt()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::ops::Range;
+
+    /// 2026-11-22T03:00:00Z, when traffic is lowest.
+    const NIGHT: u64 = 1_795_316_400;
+
+    fn events(seconds: Range<u64>) -> Vec<Event<'static>> {
+        let traffic = Traffic::starting_at(NIGHT);
+        seconds.flat_map(|second| traffic.events(second)).collect()
+    }
+
+    /// Returns the routes that fail, or are far slower than they should be, in the ten minutes from `start`.
+    fn troubled(start: u64) -> Vec<String> {
+        let all = events(start..start + 10 * MINUTE);
+        let mut found = Vec::new();
+        for service in SERVICES {
+            for route in service.routes {
+                let own =
+                    || all.iter().filter(|event| event.app_id == service.name && event.details.route == route.path);
+                let slow = own().filter(|event| event.response_time.as_ms() > 2.5 * route.median_ms).count();
+                let failed = own().filter(|event| event.details.outcome.status() >= Some(500)).count();
+                for (problem, count) in [("slow", slow), ("failing", failed)] {
+                    if count * 5 > own().count() {
+                        found.push(format!("{} {} {problem}", service.name, route.path));
+                    }
+                }
+            }
+        }
+        found
+    }
+
+    #[test]
+    fn events_depend_only_on_their_second() {
+        let whole = events(NIGHT - MINUTE..NIGHT + MINUTE);
+        assert_eq!(whole, [events(NIGHT - MINUTE..NIGHT), events(NIGHT..NIGHT + MINUTE)].concat());
+        assert!(whole.is_sorted_by_key(|event| event.time.0 / 1000));
+        assert!(events(NIGHT..NIGHT + 1).iter().all(|event| event.time.0 / 1000 == NIGHT));
+    }
+
+    #[test]
+    fn every_service_is_busy_at_night_and_busier_by_day() {
+        let night = events(NIGHT - 15 * MINUTE..NIGHT + 15 * MINUTE);
+        let day = events(NIGHT + 12 * HOUR..NIGHT + 12 * HOUR + 30 * MINUTE);
+        for service in SERVICES {
+            let rate = |events: &[Event<'_>]| events.iter().filter(|event| event.app_id == service.name).count() / 30;
+            assert!(rate(&night) >= 30 && 2 * rate(&day) > 3 * rate(&night), "{}", service.name);
+            let shares: f64 = service.routes.iter().map(|route| route.share).sum();
+            assert!((shares - 1.0).abs() < 1e-9, "{}", service.name);
+        }
+    }
+
+    #[test]
+    fn the_incident_has_begun_at_the_start_and_ends_and_returns() {
+        let onset = NIGHT - INCIDENT_AGE;
+        for start in [onset, onset + INCIDENT_LENGTH - 10 * MINUTE, onset + INCIDENT_PERIOD] {
+            assert_eq!(troubled(start), ["checkout /orders slow", "payments /charges failing"]);
+        }
+        for start in [onset - 10 * MINUTE, onset + INCIDENT_LENGTH, onset - INCIDENT_PERIOD, onset - 7 * DAY] {
+            assert_eq!(troubled(start), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn the_history_has_two_other_incidents() {
+        assert_eq!(troubled(NIGHT - 15 * HOUR), ["search /search slow"]);
+        let failing = ["inventory /stock/{id} failing", "inventory /reservations failing"];
+        assert_eq!(troubled(NIGHT - 3 * DAY - 7 * HOUR), failing);
+    }
+}
