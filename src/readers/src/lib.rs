@@ -8,26 +8,31 @@
 //! |---|---|---|
 //! | [`recognise`] inspects the first [`HEAD_BYTES`] | `detect` | a [`Plan`]: stages and a [`Layout`] |
 //! | stages rewrite the stream (UTF-16, line ends, JSON arrays, XML) | `stages`, `formats` | one record per line |
-//! | the layout splits each line (table, JSON object, access log) | `layout`, `formats` | cells |
-//! | rules parse the cells as the user's [`Mapping`] says | `cells` | events and [`Rejections`] |
+//! | the layout unwraps and splits each line (table, JSON object, log) | `layout`, `mapped`, `formats` | cells |
+//! | rules parse the cells as the user's [`Options`] say | `cells` | events, [`Rejections`] and counts of what is [`LeftOut`] |
 //!
 //! Stages run in order over the whole input, in bounded memory. A layout has no state, so chunks of lines can be parsed in parallel, and
 //! parsing a chunk again gives the same result. This crate opens no files and reads no clock, so nodes and the command line share it.
 //!
-//! Ambiguous input is rejected with a message that names both interpretations and the option that selects one.
+//! Ambiguous input is rejected with a message that shows each interpretation and the option that selects one.
 
 mod cells;
 mod detect;
 mod expired;
 mod formats;
+mod json;
 mod layout;
+mod left_out;
+mod mapped;
 mod mapping;
 mod media;
 pub mod ndjson;
 mod optional;
+mod options;
 mod reason;
 mod rejections;
 mod sink;
+pub mod spans;
 mod stages;
 mod syntax;
 #[cfg(test)]
@@ -40,8 +45,10 @@ pub use detect::{
 };
 pub use expired::Expired;
 pub use layout::{Encoded, Layout};
+pub use left_out::LeftOut;
 pub use mapping::{DateOrder, DecimalMark, Mapping, OptionStyle, Unit};
 pub use media::{Encoding, Format, look_up};
+pub use options::{Options, RoutePattern};
 pub use reason::{Field, Reason};
 pub use rejections::{REJECTIONS_LISTED_MAX, Rejections};
 pub use sink::{Batches, Sink, without_details};

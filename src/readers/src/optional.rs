@@ -2,11 +2,13 @@
 //!
 //! A reader gives each value that it finds to [`Optional`], which turns them into [`Details`].
 
+use crate::json::has_escapes;
+use crate::left_out::LeftOut;
 use crate::stages::encoding::text;
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, Weight};
 use std::borrow::Cow;
 
-/// An optional field.
+/// An optional field. The first five are those of the native format. The others are the ways in which tools say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionalField {
     Route,
@@ -14,10 +16,26 @@ pub enum OptionalField {
     Status,
     Error,
     Weight,
+    /// A request line such as `GET /cart HTTP/1.1`, a URL or a path. Other text, such as `-`, is ignored.
+    Request,
+    /// The opposite of an error, such as `true` or `KO`. It takes precedence over an error and the status.
+    Success,
+    /// The text of an exception. If it is empty, the request has succeeded, whatever its status is.
+    Exception,
+    /// The number of requests whose response times are summed in the record.
+    Samples,
+    /// How many of those have failed.
+    Failures,
+    /// JMeter's response message, which marks transactions.
+    Message,
+    /// Istio's upstream cluster, which starts with the direction of the request.
+    Cluster,
+    /// The app of a record that has none in the usual field.
+    OtherApp,
 }
 
 impl OptionalField {
-    /// All fields, in the order of their numbers.
+    /// The fields of the native format, in the order of their numbers.
     pub const ALL: [OptionalField; 5] = [Self::Route, Self::Method, Self::Status, Self::Error, Self::Weight];
 
     /// Returns the field with exactly this name. `weight_field` is the name that the user has chosen for weights.
@@ -43,6 +61,16 @@ pub struct Optional<'a> {
     /// An empty error text leaves the decision to the status. Without a status, it is a success.
     is_error_empty: bool,
     weight: Option<f64>,
+    has_succeeded: Option<bool>,
+    /// See [`OptionalField::Samples`] and [`OptionalField::Failures`]; 0 if they are missing.
+    pub samples: u32,
+    pub failures: u32,
+    /// See [`OptionalField::OtherApp`].
+    pub other_app: Option<&'a str>,
+    /// Whether the sidecar of the receiving service has written the record.
+    pub is_inbound: bool,
+    /// Set for a record that is not a request.
+    pub left_out: Option<LeftOut>,
 }
 
 impl<'a> Optional<'a> {
@@ -50,12 +78,35 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn details(&self, record: u64, time: EventTime, response_time: ResponseTime) -> Details<'_> {
         let has_failed = if self.is_error_empty && self.status.is_none() { Some(false) } else { self.has_failed };
+        let has_failed = self.has_succeeded.map(|has_succeeded| !has_succeeded).or(has_failed);
         Details {
             method: &self.method,
             route: &self.route,
             outcome: Outcome::new(self.status, has_failed),
             weight: self.weight.map_or(Weight::ONE, |weight| Weight::rounded(weight, record, time, response_time)),
         }
+    }
+
+    /// Returns the route as it is written; empty if the record has none.
+    #[inline]
+    pub fn route(&self) -> &str {
+        &self.route
+    }
+
+    /// Returns the method; empty if the record has none.
+    pub fn method(&self) -> &str {
+        &self.method
+    }
+
+    /// Returns the status, if the record has one.
+    #[inline]
+    pub fn status(&self) -> Option<u64> {
+        self.status
+    }
+
+    /// Makes the request a failure, unless a field other than the status says how it has ended.
+    pub fn fail(&mut self) {
+        self.has_failed.get_or_insert(true);
     }
 
     /// Sets a field to a string.
@@ -68,6 +119,47 @@ impl<'a> Optional<'a> {
             OptionalField::Error if value.is_empty() => self.is_error_empty = true,
             OptionalField::Error => self.has_failed = has_failed(value.as_bytes()),
             OptionalField::Weight => self.weight = float(value.as_bytes()),
+            OptionalField::Request => self.set_request(value),
+            // A request without a host has taken its time too. Text logs have the same name for it.
+            OptionalField::OtherApp if value.is_empty() => self.other_app = Some("-"),
+            OptionalField::OtherApp => self.other_app = if let Cow::Borrowed(app) = value { Some(app) } else { None },
+            _ => self.set_bytes(field, value.as_bytes()),
+        }
+    }
+
+    #[inline]
+    fn set_request(&mut self, request: Cow<'a, str>) {
+        let (method, route) = match request {
+            Cow::Borrowed(request) => {
+                let Some((method, route)) = request_parts(request) else { return };
+                (Cow::Borrowed(method), Cow::Borrowed(route))
+            }
+            Cow::Owned(request) => {
+                let Some((method, route)) = request_parts(&request) else { return };
+                (Cow::Owned(method.to_owned()), Cow::Owned(route.to_owned()))
+            }
+        };
+        self.route = route;
+        if !method.is_empty() {
+            self.method = method;
+        }
+    }
+
+    /// Sets a field whose text is not kept.
+    #[inline]
+    fn set_bytes(&mut self, field: OptionalField, value: &[u8]) {
+        let count = || digits(value).map_or(0, |count| u32::try_from(count).unwrap_or(u32::MAX));
+        match field {
+            OptionalField::Success => self.has_succeeded = has_succeeded(value),
+            OptionalField::Exception => self.has_failed = Some(!value.is_empty() && has_failed(value) == Some(true)),
+            OptionalField::Samples => self.samples = count(),
+            OptionalField::Failures => self.failures = count(),
+            OptionalField::Message if value.starts_with(b"Number of samples in transaction") => {
+                self.left_out = Some(LeftOut::Transaction);
+            }
+            OptionalField::Cluster if value.starts_with(b"outbound|") => self.left_out = Some(LeftOut::OutboundSidecar),
+            OptionalField::Cluster => self.is_inbound = value.starts_with(b"inbound|"),
+            _ => {}
         }
     }
 
@@ -81,23 +173,26 @@ impl<'a> Optional<'a> {
             }
             OptionalField::Weight => self.weight = float(value),
             OptionalField::Error => self.has_failed = has_failed(value),
-            OptionalField::Route | OptionalField::Method => {}
+            _ => self.set_bytes(field, value),
         }
     }
 
     /// Sets a field to a boolean.
     #[inline]
     pub fn set_boolean(&mut self, field: OptionalField, value: bool) {
-        if field == OptionalField::Error {
-            self.has_failed = Some(value);
+        match field {
+            OptionalField::Error | OptionalField::Exception => self.has_failed = Some(value),
+            OptionalField::Success => self.has_succeeded = Some(value),
+            _ => {}
         }
     }
 
     /// Replaces a field by a valid JSON value of any type.
+    #[inline]
     pub fn set_json(&mut self, field: OptionalField, json: &'a str) {
         self.clear(field);
         match json.as_bytes() {
-            [b'"', ..] if json.contains('\\') => match serde_json::from_str::<String>(json) {
+            [b'"', ..] if has_escapes(json.as_bytes()) => match serde_json::from_str::<String>(json) {
                 Ok(value) => self.set_text(field, Cow::Owned(value)),
                 // A lone surrogate, as in an error message that was truncated.
                 Err(_) => self.set_boolean(field, true),
@@ -111,19 +206,24 @@ impl<'a> Optional<'a> {
     }
 
     /// Replaces a field by the cell of a table, which has no type. An empty cell is absent.
+    #[inline]
     pub fn set_cell(&mut self, field: OptionalField, cell: Cow<'a, [u8]>) {
         self.clear(field);
         match field {
-            _ if cell.is_empty() => {}
+            _ if cell.is_empty() && field != OptionalField::Exception => {}
             OptionalField::Status | OptionalField::Weight => self.set_number(field, &cell),
             OptionalField::Error => self.has_failed = has_failed(&cell),
-            OptionalField::Route | OptionalField::Method => match cell {
-                Cow::Borrowed(bytes) => self.set_text(field, text(bytes)),
-                Cow::Owned(bytes) => self.set_text(field, Cow::Owned(text(&bytes).into_owned())),
-            },
+            OptionalField::Route | OptionalField::Method | OptionalField::Request | OptionalField::OtherApp => {
+                match cell {
+                    Cow::Borrowed(bytes) => self.set_text(field, text(bytes)),
+                    Cow::Owned(bytes) => self.set_text(field, Cow::Owned(text(&bytes).into_owned())),
+                }
+            }
+            _ => self.set_bytes(field, &cell),
         }
     }
 
+    #[inline]
     fn clear(&mut self, field: OptionalField) {
         match field {
             OptionalField::Route => self.route = Cow::Borrowed(""),
@@ -131,14 +231,38 @@ impl<'a> Optional<'a> {
             OptionalField::Status => self.status = None,
             OptionalField::Error => (self.has_failed, self.is_error_empty) = (None, false),
             OptionalField::Weight => self.weight = None,
+            _ => {}
         }
     }
 }
 
+/// The method and the target of a request line, or an empty method and a URL or a path. `None` for any other text.
+#[inline]
+pub fn request_parts(request: &str) -> Option<(&str, &str)> {
+    let is_target = |text: &str| text.starts_with('/') || text.starts_with("https://") || text.starts_with("http://");
+    if is_target(request) {
+        return Some(("", request));
+    }
+    let (method, rest) = request.split_at(request.bytes().take_while(u8::is_ascii_uppercase).count());
+    let rest = rest.strip_prefix(' ').filter(|rest| is_target(rest))?;
+    let end = memchr::memrchr(b' ', rest.as_bytes()).filter(|space| rest[*space..].starts_with(" HTTP/"));
+    Some((method, &rest[..end.unwrap_or(rest.len())]))
+}
+
+/// Reads the text of an [`OptionalField::Success`]. A spreadsheet saves booleans in upper case, and in its own language.
+#[inline]
+fn has_succeeded(text: &[u8]) -> Option<bool> {
+    let is_any = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
+    if text == b"true" || is_any(&["true", "ok", "success", "1", "t", "yes", "wahr", "vrai", "verdadero"]) {
+        return Some(true);
+    }
+    is_any(&["false", "ko", "failure", "0", "f", "no", "falsch", "faux", "falso"]).then_some(false)
+}
+
 /// Reads the text of an `error` that is not empty. Spreadsheets, databases and loggers spell false and null in many ways.
 fn has_failed(text: &[u8]) -> Option<bool> {
-    let is_any = |words: [&str; 5]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
-    (!is_any(["null", "none", "nil", r"\N", "-"])).then(|| !is_any(["false", "f", "no", "0", "0.0"]))
+    let is_any = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
+    (!is_any(&["null", "none", "nil", "<nil>", r"\N", "-"])).then(|| !is_any(&["false", "f", "no", "0", "0.0"]))
 }
 
 /// The value of one or more digits. It saturates.

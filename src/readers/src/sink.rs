@@ -2,12 +2,14 @@
 //! encodes the accepted events as batches.
 
 use crate::expired::Expired;
+use crate::left_out::LeftOut;
 use crate::ndjson::check_time;
 use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
 use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, TimeLimits, Weight};
 use hourmark_model::format::{Batch, BatchBuilder};
+use std::collections::BTreeMap;
 
 /// The partition, the number of events and the batch of each partition that has events, ascending by partition.
 pub type Batches = Vec<(u16, u32, Bytes)>;
@@ -22,6 +24,7 @@ pub struct Sink<'s> {
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
     split: Batches,
+    left_out: BTreeMap<LeftOut, u64>,
     pub(crate) rejections: Rejections,
 }
 
@@ -43,6 +46,7 @@ impl<'s> Sink<'s> {
             keeps_details: true,
             has_dropped_weights: false,
             split: Vec::new(),
+            left_out: BTreeMap::new(),
             rejections: Rejections::default(),
         }
     }
@@ -85,6 +89,21 @@ impl<'s> Sink<'s> {
     #[cold]
     pub fn reject(&mut self, record: u64, reason: Reason, app: &str) {
         self.rejections.add(record, reason, app);
+    }
+
+    /// Returns how many records of each kind were valid, but did not become events.
+    pub fn left_out(&self) -> &BTreeMap<LeftOut, u64> {
+        &self.left_out
+    }
+
+    /// Counts a record that does not become an event. The first one of each kind adds a warning.
+    pub(crate) fn leave_out(&mut self, kind: LeftOut) {
+        let count = self.left_out.entry(kind).or_default();
+        *count += 1;
+        if *count == 1 {
+            let (record, why) = kind.words();
+            self.rejections.warn(&format!("{record}s are left out"), || format!("{why}."));
+        }
     }
 
     /// Accepts or rejects the events of an encoded batch, numbered by their position in it. The request must have no other events.
@@ -151,6 +170,7 @@ impl<'s> Sink<'s> {
     pub(crate) fn clear(&mut self) {
         self.builder.clear();
         self.has_dropped_weights = false;
+        self.left_out.clear();
         self.rejections = Rejections::default();
     }
 

@@ -1,5 +1,6 @@
 //! Inputs of all kinds, from their bytes to their events.
 
+mod cases;
 mod cost;
 mod json;
 mod logs;
@@ -7,6 +8,7 @@ mod optional;
 mod tables;
 
 use super::*;
+use hourmark_model::domain::EventTime;
 use std::io::Read;
 
 /// What became of an input: the line about it, its events as `app time ms`, and its refused lines as `line code: message`.
@@ -28,9 +30,23 @@ impl Read for Dribble<'_> {
     }
 }
 
+fn given<'a>(options: &'a str, name: &str) -> Option<&'a str> {
+    options.split(' ').find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Like [`mapping`], with `start` in ms since 1970, `route` and `exclude`.
+fn all_options(options: &str) -> Options {
+    Options {
+        start: given(options, "start").map(|ms| EventTime(ms.parse().unwrap())),
+        route: given(options, "route").map(str::to_owned),
+        exclude: given(options, "exclude").map(|pattern| pattern.parse().unwrap()).into_iter().collect(),
+        ..Options::from(mapping(options))
+    }
+}
+
 /// `options`: such as `unit=s app=name`.
 fn mapping(options: &str) -> Mapping {
-    let given = |name: &str| options.split(' ').find_map(|option| option.strip_prefix(name)?.strip_prefix('='));
+    let given = |name: &str| given(options, name);
     Mapping {
         app: given("app").map(str::to_owned),
         fixed_app: given("fixed").map(str::to_owned),

@@ -133,7 +133,7 @@ async fn take(
     }
     let mut events = 0;
     let mut errors = Vec::new();
-    let is_batch = header("content-type") == "application/vnd.hourmark.batch";
+    let is_batch = header("content-type").starts_with("application/vnd.hourmark.batch");
     if is_batch {
         events = hourmark::format::Batch::decode(&body).unwrap().events();
     }

@@ -182,3 +182,106 @@ async fn an_old_node_gets_the_events_without_their_routes_but_never_without_thei
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("cannot store weights yet"), "{}", ran.stderr);
 }
+
+const RESULTS: &[u8] = b"app,time,took_ms,method,route,status\n\
+    shop,2026-03-01T10:00:00Z,12.5,GET,/cart/7,200\n\
+    shop,2026-03-01T10:00:01Z,9000,GET,/live,101\n\
+    shop,soon,1,GET,/,200\n\
+    shop,2026-03-01T10:00:02Z,1,GET,/health,200\n\
+    bank,2026-03-01T10:09:00Z,30,POST,/pay,503\n";
+
+#[tokio::test]
+async fn a_dry_run_shows_the_first_events_and_sends_nothing() {
+    let fake = Fake::start().await;
+    let dry_run = ["send", "--dry-run", "--server", &fake.address, "--exclude", "/health"];
+    let ran = hourmark(&dry_run, RESULTS).await;
+    assert_eq!(ran.code, 0, "{}", ran.stderr);
+    let document = ran.json();
+    let file = &document["files"][0];
+    assert!(file["read_as"].as_str().unwrap().starts_with("CSV"), "{file}");
+    let first = json!({"line": 2, "timestamp": "2026-03-01T10:00:00.000Z", "app_id": "shop", "route": "GET /cart/{id}",
+        "status": 200, "failed": false, "response_time_ms": 12.5});
+    assert_eq!(file["events"][0], first);
+    let lines =
+        |kind: &str| file[kind].as_array().unwrap().iter().map(|row| row["line"].as_u64().unwrap()).collect::<Vec<_>>();
+    assert_eq!(["events", "rejected", "left_out"].map(lines), [vec![2, 6], vec![4], vec![3, 5]]);
+
+    let ran = hourmark(&[&dry_run[..], &["-o", "csv"]].concat(), events(500).as_bytes()).await;
+    assert_eq!((ran.code, ran.stdout.lines().count()), (0, 11), "{}", ran.stderr);
+    assert_eq!(hourmark(&dry_run, &b"Dear all\n".repeat(200)).await.code, 1);
+    assert_eq!(fake.take_events(), 0);
+}
+
+#[tokio::test]
+async fn send_ends_with_what_came_in_and_where_to_see_it() {
+    let node = crate::support::single(&[]);
+    let server = &node.nodes[0].http;
+    let input = [RESULTS, b"late,2261-01-01T00:00:00Z,1,GET,/,500\n".as_slice()].concat();
+    let ran = hourmark(&["send", "--server", server, "--exclude", "/health"], &input).await;
+    assert_eq!((ran.code, ran.counts()), (1, [2, 0, 2]), "{}", ran.stderr);
+    for expected in [
+        "2 events of 2 apps (bank, shop) from 2026-03-01T10:00:00Z to 2026-03-01T10:09:00Z; 1 of 2 failed",
+        "left out 1 WebSocket connection",
+        "left out 1 excluded request",
+        format!("http://{server}/#from=2026-03-01T10:00:00Z&to=2026-03-01T10:10:00Z").as_str(),
+        "hourmark top --from 2026-03-01T10:00:00Z --to 2026-03-01T11:00:00Z",
+        "erase --file - --events 2 --yes --exclude /health",
+    ] {
+        assert!(ran.stderr.contains(expected), "{expected}: {}", ran.stderr);
+    }
+    assert_eq!(ran.stderr.matches("left out").count(), 2, "{}", ran.stderr);
+}
+
+/// Older versions sent every file in bodies of 1 MiB, and NDJSON as it is.
+#[tokio::test]
+async fn a_large_file_counts_once_in_large_bodies_and_after_small_ones() {
+    let node = crate::support::single(&[]);
+    // Blank lines make a file large without the cost of parsing events.
+    let padding = format!("{}\n", " ".repeat(1 << 19)).repeat(17);
+    let line = |app| crate::support::event(app, "2026-03-01T10:00:00Z", "1");
+    let large = |app| {
+        file(
+            &node.directory,
+            app,
+            [line(app), padding.clone(), line(app), padding.clone(), line(app)].concat().as_bytes(),
+        )
+    };
+    let send = async |path: &str, flags: &[&str]| {
+        let ran = hourmark(&[&["send", path, "--server", &node.nodes[0].http], flags].concat(), b"").await;
+        assert_eq!(ran.code, 0, "{}", ran.stderr);
+        (ran.counts(), ran.json()["requests"].as_u64().unwrap())
+    };
+    let new = large("new");
+    assert_eq!(send(&new, &[]).await, ([3, 0, 0], 2));
+    assert_eq!(send(&new, &[]).await, ([0, 3, 0], 2));
+    // A named producer gets small bodies. None of them may be stored under a sequence that the large ones have not used.
+    let command = ["send", new.as_str(), "--server", node.nodes[0].http.as_str()];
+    let producer = hourmark(&command, b"").await.json()["producer"].as_str().unwrap().to_owned();
+    let named = hourmark(&[&command[..], &["--producer", producer.as_str()]].concat(), b"").await;
+    assert_eq!((named.code, named.json()["requests"].as_u64()), (1, Some(0)), "{}", named.stderr);
+    let old = large("old");
+    let (counts, requests) = send(&old, &["--body-bytes", "1MiB", "--format", "ndjson"]).await;
+    assert_eq!(counts, [3, 0, 0]);
+    assert_eq!(send(&old, &[]).await, ([0, 3, 0], requests));
+}
+
+#[tokio::test]
+async fn a_document_is_resumed_only_at_the_lines_where_the_failed_run_has_cut_it() {
+    let fake = Fake::start().await;
+    let sample = |number| format!("<httpSample t=\"5\" ts=\"177235920000{number}\" lb=\"a\"/>\n");
+    let input = format!(
+        "<?xml version=\"1.0\"?>\n<testResults version=\"1.2\">\n{}</testResults>\n",
+        (0..6).map(sample).collect::<String>()
+    );
+    let common = ["send", "--server", &fake.address];
+    let send = async |flags: &[&str]| hourmark(&[&common[..], flags].concat(), input.as_bytes()).await;
+    let old = send(&["--producer", "p", "--resume-at", "2", "--body-bytes", "1"]).await;
+    assert!(old.code == 2 && old.stderr.contains("older version"), "{}", old.stderr);
+
+    fake.refuse_from(2, 403);
+    let failed = send(&["--producer", "p", "--body-bytes", "1", "--connections", "1"]).await;
+    fake.refuse_from(usize::MAX, 403);
+    let hint = failed.stderr.lines().find(|line| line.contains("--cuts")).unwrap();
+    let resumed = send(&hint.split_whitespace().collect::<Vec<_>>()).await;
+    assert_eq!((failed.counts()[0], resumed.counts()[0], fake.take_events()), (2, 4, 6), "{}", resumed.stderr);
+}

@@ -481,7 +481,7 @@ async fn the_released_calls_for_a_table_give_the_same_receipt_and_hash_as_the_si
     assert_eq!(released.rejections.listed, [(2, Reason::TimestampInFuture), (3, Reason::BadTimestamp)]);
 
     let (retry, permit) = sent();
-    let (receipt, _) = site.intake.detect_and_submit(retry, None, producer(), permit).await.unwrap();
+    let (receipt, _) = site.intake.detect_and_submit(retry, None, None, producer(), permit).await.unwrap();
     assert_eq!((released.accepted, receipt.accepted, receipt.duplicate), (1, 0, 1));
     assert_eq!(receipt.rejections.listed, released.rejections.listed);
 }

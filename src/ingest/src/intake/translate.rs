@@ -11,8 +11,8 @@ use hourmark_model::domain::{ProducerId, Sequence};
 use hourmark_model::format::Batch;
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
-    Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX,
-    Rejections, compression_of, has_own_names, recognise, recognise_lines,
+    Encoded, Encoding, Format, HELD_BYTES_MAX, Mapping, OptionStyle, Options, PARQUET_MAGIC, Plan,
+    REJECTIONS_LISTED_MAX, Rejections, compression_of, has_own_names, recognise,
 };
 use memchr::memmem::Finder;
 use std::collections::BTreeMap;
@@ -122,9 +122,12 @@ type Detection = (Detected, Permit, Translation);
 
 impl Intake {
     /// Like [`Intake::submit`] for a body in any format. `weight_field`: the field with the weight of each event, if they are sampled.
+    ///
+    /// `options` take the place of [`Sent::mapping`].
     pub async fn detect_and_submit(
         &self,
         sent: Sent,
+        options: Option<Box<Options>>,
         weight_field: Option<String>,
         producer: Option<(ProducerId, Sequence)>,
         permit: Permit,
@@ -132,7 +135,7 @@ impl Intake {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
-        let (detected, mut permit, translation) = self.detect(sent, permit).await?;
+        let (detected, mut permit, translation) = self.detect(sent, options, permit).await?;
         let source: Arc<dyn Source> = match detected {
             Detected::Native(mut body) => {
                 (body, permit) = self.decompress(body, permit).await?;
@@ -147,16 +150,17 @@ impl Intake {
     }
 
     /// Detects the format, off the async threads unless a glance shows that it is native. `permit` must have reserved the body's bytes.
-    async fn detect(&self, sent: Sent, permit: Permit) -> Result<Detection, Error> {
-        if let Some(format) = sent.usual_format() {
+    async fn detect(&self, mut sent: Sent, options: Option<Box<Options>>, permit: Permit) -> Result<Detection, Error> {
+        let options = options.or_else(|| sent.mapping.take().map(|mapping| Box::new(Options::from(*mapping))));
+        if let Some(format) = sent.usual_format().filter(|_| options.is_none()) {
             return Ok(sent.unchanged(format, permit, None));
         }
         let intake = self.clone();
         let worker = Box::pin(self.shared.workers.acquire(permit.allowance().key_name())).await;
-        Box::pin(worker.run(move || catching_panics(|| intake.detect_now(sent, permit)))).await
+        Box::pin(worker.run(move || catching_panics(|| intake.detect_now(sent, options.as_deref(), permit)))).await
     }
 
-    fn detect_now(&self, mut sent: Sent, mut permit: Permit) -> Result<Detection, Error> {
+    fn detect_now(&self, mut sent: Sent, options: Option<&Options>, mut permit: Permit) -> Result<Detection, Error> {
         let bytes_max = self.settings().body_bytes_max;
         sent.bytes = body::decompress(
             sent.bytes,
@@ -169,10 +173,10 @@ impl Intake {
             let compression = compression_of(&sent.bytes);
             sent.bytes = body::decompress(sent.bytes, compression, bytes_max, &mut permit)?;
         }
-        if let Some(format) = sent.usual_format() {
+        if let Some(format) = sent.usual_format().filter(|_| options.is_none()) {
             return Ok(sent.unchanged(format, permit, None));
         }
-        let plan = match sent.plan() {
+        let plan = match sent.plan(options) {
             Ok(plan) if plan.is_by_lines() && plan.layout.is_usual() => {
                 let hint = sent.hint(&plan);
                 let is_one_value =
@@ -182,7 +186,7 @@ impl Intake {
             Ok(plan) => plan,
             Err(Error::Unread(hint))
                 if let Some(format) = sent.declared.format()
-                    && sent.mapping.is_none() =>
+                    && options.is_none() =>
             {
                 return Ok(sent.unchanged(format, permit, Some(hint)));
             }
@@ -216,7 +220,7 @@ impl Intake {
     /// Converts a body to one for [`Intake::accept`], without the optional fields if it is not in the native format. The result is `None`
     /// if the request is strict and has failed already. `permit` must have reserved the body's bytes.
     pub async fn translate(&self, sent: Sent, permit: Permit) -> Result<(Option<Body>, Permit, Translation), Error> {
-        let (converted, permit, mut translation) = match self.detect(sent, permit).await? {
+        let (converted, permit, mut translation) = match self.detect(sent, None, permit).await? {
             (Detected::Native(body), permit, translation) => return Ok((Some(body), permit, translation)),
             (Detected::Converted(converted), permit, translation) => (converted, permit, translation),
         };
@@ -272,7 +276,7 @@ impl Origin {
 impl Sent {
     /// The format of a body whose start shows that it has the usual events.
     fn usual_format(&self) -> Option<Format> {
-        let format = self.declared.format().filter(|_| self.mapping.is_none())?;
+        let format = self.declared.format()?;
         let start = &self.bytes[..self.bytes.len().min(GLANCE_BYTES)];
         let has_names = || OWN_NAMES.iter().all(|name| name.find(start).is_some());
         let is_usual = match self.declared {
@@ -302,9 +306,9 @@ impl Sent {
         )
     }
 
-    fn plan(&self) -> Result<Plan, Error> {
-        let unmapped = Mapping { voice: OptionStyle::Parameters, ..Mapping::default() };
-        let (mapping, text) = (self.mapping.as_deref().unwrap_or(&unmapped), self.bytes.trim_ascii());
+    fn plan(&self, options: Option<&Options>) -> Result<Plan, Error> {
+        let unmapped = Options::from(Mapping { voice: OptionStyle::Parameters, ..Mapping::default() });
+        let (options, text) = (options.unwrap_or(&unmapped), self.bytes.trim_ascii());
         let planned = match self.declared {
             Declared::Format(Format::Batch) => return Err(Error::Unread(FIELDS_OF_BATCH.to_owned())),
             _ if text.starts_with(PARQUET_MAGIC) && text.ends_with(PARQUET_MAGIC) => {
@@ -323,8 +327,8 @@ impl Sent {
                            Content-Type";
                 return Err(Error::Unread(why.to_owned()));
             }
-            Declared::Format(Format::Lines) => recognise_lines(&self.bytes, true, mapping),
-            _ => recognise(&self.bytes, true, mapping),
+            Declared::Format(Format::Lines) => options.recognise_lines(&self.bytes, true),
+            _ => options.recognise(&self.bytes, true),
         };
         // Later lines may be good: a client is told of each line, and reads it when all is over.
         planned.or_else(|unread| unread.plan.map(|plan| *plan).ok_or(Error::Unread(unread.message)))

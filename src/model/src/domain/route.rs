@@ -25,6 +25,31 @@ const TOKEN_BYTES_MIN: usize = 20;
 /// The longest extension that is kept after an ID, without its dot.
 const EXTENSION_BYTES_MAX: usize = 5;
 
+/// The classes of the bytes in a path, as bits. A letter is any byte that is in no other class.
+const LETTER: u8 = 1;
+const DIGIT: u8 = 2;
+const DOT: u8 = 4;
+/// May be removed or replaced.
+const SPECIAL: u8 = 8;
+/// Ends a segment.
+const END: u8 = 16;
+
+static CLASSES: [u8; 256] = {
+    let mut classes = [LETTER; 256];
+    let mut byte = 0;
+    while byte < classes.len() {
+        classes[byte] = match byte as u8 {
+            b'0'..=b'9' => DIGIT,
+            b'.' => DOT,
+            0..=b' ' | 0x7f | b';' => SPECIAL,
+            b'/' | b'?' | b'#' => END,
+            _ => LETTER,
+        };
+        byte += 1;
+    }
+    classes
+};
+
 /// `GET /cart/{id}`, or the route alone if the method is unknown: 1 to [`ROUTE_BYTES_MAX`] bytes without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -64,18 +89,14 @@ impl Route {
         if path.is_empty() {
             return;
         }
-        // Access logs write `-` for a missing value.
-        let is_method = (1..=METHOD_BYTES_MAX).contains(&method.len())
-            && !method.starts_with('-')
-            && method.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-' || byte == b'_');
-        if is_method {
-            name.push_str(method);
-            name.make_ascii_uppercase();
-            name.push(' ');
-        }
+        push_method(method, name);
         let may_change =
             |byte: u8| byte.is_ascii_digit() | byte.is_ascii_control() | matches!(byte, b'?' | b'#' | b':' | b';');
-        if path.bytes().fold(false, |any, byte| any | may_change(byte)) {
+        if let Some(segments) = path.strip_prefix('/') {
+            push_segments(segments, name);
+        } else if let Some(segments) = after_origin(path) {
+            push_segments(segments, name);
+        } else if path.bytes().fold(false, |any, byte| any | may_change(byte)) {
             push_template(path, name);
         } else {
             name.push_str(path);
@@ -89,19 +110,82 @@ impl Route {
     }
 }
 
+/// Appends a valid method in upper case, and a space. `name` is empty.
+#[inline]
+fn push_method(method: &str, name: &mut String) {
+    // Access logs write `-` for a missing value.
+    let is_method = || {
+        (1..=METHOD_BYTES_MAX).contains(&method.len())
+            && !method.starts_with('-')
+            && method.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-' || byte == b'_')
+    };
+    match method {
+        // Copying a constant takes no call.
+        "GET" => name.push_str("GET "),
+        "POST" => name.push_str("POST "),
+        _ if is_method() => {
+            name.push_str(method);
+            name.make_ascii_uppercase();
+            name.push(' ');
+        }
+        _ => {}
+    }
+}
+
+/// Returns what follows the first slash after the host of a usual URL. [`push_template`] gives the same result, but takes much longer.
+#[inline]
+fn after_origin(url: &str) -> Option<&str> {
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
+    let end = rest.bytes().position(|byte| CLASSES[usize::from(byte)] == END)?;
+    rest[end..].strip_prefix('/')
+}
+
 /// Appends `path` with its IDs replaced. Text without a slash, such as the name of an RPC, is not a path and only loses a query.
 fn push_template(path: &str, name: &mut String) {
     let path = path.split_once('?').filter(|(_, query)| query.contains('=')).map_or(path, |(path, _)| path);
     let Some((head, segments)) = path.split_once('/') else { return push_printable(path, name) };
     let (head, segments) = without_origin(head, &segments[..segments.find(['?', '#']).unwrap_or(segments.len())]);
     push_printable(head, name);
-    for segment in segments.trim_ascii_end().split('/') {
-        let segment = segment.split_once(';').map_or(segment, |(segment, _)| segment.trim_ascii_end());
-        let (stem, extension) = split_extension(segment);
-        name.push('/');
-        push_printable(if is_id(stem) { "{id}" } else { stem }, name);
-        name.push_str(extension);
+    push_segments(segments, name);
+}
+
+/// Appends the segments up to a query or a fragment, each after a slash. One pass classifies them, and most need nothing more.
+#[inline]
+fn push_segments(segments: &str, name: &mut String) {
+    let bytes = segments.as_bytes();
+    name.push('/');
+    // The text before `copied` is in the name. Runs of unchanged segments are copied together.
+    let (mut copied, mut start) = (0, 0);
+    loop {
+        let (mut end, mut classes) = (start, 0);
+        while let Some(class) = bytes.get(end).map(|byte| CLASSES[usize::from(*byte)]).filter(|class| *class != END) {
+            classes |= class;
+            end += 1;
+        }
+        let is_last = bytes.get(end) != Some(&b'/');
+        // A short segment with a letter is an ID only if the letter is in its extension.
+        let is_word = classes == LETTER | DIGIT && end - start < HEX_BYTES_MIN;
+        if classes & (DIGIT | SPECIAL) != 0 && !is_word {
+            name.push_str(&segments[copied..start]);
+            copied = end;
+            match classes {
+                DIGIT => name.push_str("{id}"),
+                _ if is_last => push_segment(segments[start..end].trim_ascii_end(), name),
+                _ => push_segment(&segments[start..end], name),
+            }
+        }
+        if is_last {
+            return name.push_str(&segments[copied..end]);
+        }
+        start = end + 1;
     }
+}
+
+fn push_segment(segment: &str, name: &mut String) {
+    let segment = segment.split_once(';').map_or(segment, |(segment, _)| segment.trim_ascii_end());
+    let (stem, extension) = split_extension(segment);
+    push_printable(if is_id(stem) { "{id}" } else { stem }, name);
+    name.push_str(extension);
 }
 
 /// Removes the scheme and the host from the text before and after the first slash. A method may precede the scheme.
@@ -211,6 +295,22 @@ mod tests {
             ("GET", "  ", ""),
         ] {
             assert_eq!(name(method, path), expected, "{method} {path}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn one_pass_gives_what_each_segment_gives_alone(path in "(/?([a-g{ ;.\u{1}\u{e9}-]|[0-9]{1,4}|[.]js)){0,40}([?#].{0,5})?") {
+            let mut expected = String::new();
+            for segment in path.split(['?', '#']).next().unwrap().trim_ascii_end().split('/') {
+                expected.push('/');
+                push_segment(segment, &mut expected);
+            }
+            let mut name = String::new();
+            push_segments(&path, &mut name);
+            prop_assert_eq!(name, expected);
         }
     }
 

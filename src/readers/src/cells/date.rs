@@ -3,7 +3,7 @@
 use crate::mapping::DateOrder;
 use hourmark_model::domain::{days_from_civil, days_in_month};
 
-const MONTHS: [&str; 12] = [
+pub const MONTHS: [&str; 12] = [
     "january",
     "february",
     "march",

@@ -7,10 +7,11 @@ use super::record::{APP, CLOCK, Cells, KIND, TIME, VALUE, shown};
 use super::time::TimeError;
 use super::time::{LastDay, Times};
 use crate::detect::columns::Choice;
-use crate::mapping::{DecimalMark, Mapping, OptionStyle, Unit};
+use crate::mapping::{DecimalMark, OptionStyle, Unit};
+use crate::options::Options;
 use crate::stages::encoding::text;
 use crate::{Field, Reason};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, ResponseTime};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppIdError, EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 
 /// Why a record is no event.
@@ -46,11 +47,14 @@ pub struct Rules {
     pub times: Times,
     pub marks: Marks,
     unit: Option<Unit>,
+    /// The start and the unit of times that are offsets.
+    offsets: Option<(EventTime, Unit)>,
     option_style: OptionStyle,
 }
 
 impl Rules {
-    pub fn new(choice: &Choice, mapping: &Mapping) -> Rules {
+    pub fn new(choice: &Choice, options: &Options) -> Rules {
+        let mapping = &options.mapping;
         Rules {
             names: choice.names.clone(),
             fixed_app: mapping.fixed_app.clone(),
@@ -58,6 +62,7 @@ impl Rules {
             times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
             marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
+            offsets: options.start.zip(choice.offset_unit),
             option_style: mapping.voice,
         }
     }
@@ -90,13 +95,20 @@ impl Rules {
         last_day: &mut LastDay,
         detail: Detail,
     ) -> Result<(EventTime, ResponseTime), RowError> {
-        let time = match cells[CLOCK].is_empty() {
-            true => self.times.read(&cells[TIME], last_day),
-            false => self.times.read(&time_of(cells), last_day),
+        let time = match self.offsets {
+            Some((start, unit)) => self.after_start(&cells[TIME], start, unit),
+            None if cells[CLOCK].is_empty() => self.times.read(&cells[TIME], last_day),
+            None => self.times.read(&time_of(cells), last_day),
         };
         let time = time.map_err(|error| self.time_error(cells, error, detail))?;
         let value = number::response_time(&cells[VALUE], self.unit, self.marks);
         Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error, detail))?))
+    }
+
+    fn after_start(&self, offset: &[u8], start: EventTime, unit: Unit) -> Result<EventTime, TimeError> {
+        let offset = number::response_time(offset, Some(unit), self.marks).map_err(|_| TimeError::NoTime)?;
+        let time = EventTime(start.0.saturating_add(offset.0 / NS_PER_MS));
+        if time < EventTime::end() { Ok(time) } else { Err(TimeError::OutOfRange) }
     }
 
     #[cold]
@@ -152,6 +164,7 @@ impl Rules {
         let clock = if names[CLOCK].is_empty() { String::new() } else { format!(" and {}", names[CLOCK]) };
         let order = self.times.order.map_or(String::new(), |order| format!(" as {order}"));
         let zone = self.times.zone.as_ref().map_or(String::new(), |zone| format!(" in {zone}"));
+        let start = self.offsets.map_or(String::new(), |(start, unit)| format!(" in {unit} after {start}"));
         let unit = self.unit.map_or(" in the unit of each value".to_owned(), |unit| format!(" in {unit}"));
         let comma = if self.marks == Marks::Known(DecimalMark::Comma) { " with decimal commas" } else { "" };
         let only = match self.kinds {
@@ -159,7 +172,7 @@ impl Rules {
             kinds => format!("; only where {} is {}", names[KIND], kinds.join(" or ")),
         };
         let (time, value) = (&names[TIME], &names[VALUE]);
-        format!("app: {app}; timestamp: {time}{clock}{order}{zone}; response time: {value}{unit}{comma}{only}")
+        format!("app: {app}; timestamp: {time}{clock}{order}{zone}{start}; response time: {value}{unit}{comma}{only}")
     }
 }
 

@@ -49,21 +49,19 @@ pub struct Times {
 }
 
 /// The date that was read last, and its start. The next one is mostly the same, and needs no calendar then.
-pub type LastDay = Option<([u8; 10], i64)>;
+pub type LastDay = Option<([u8; 12], i64)>;
 
 impl Times {
     /// Reads a time.
     #[inline]
     pub fn read(&self, text: &[u8], last_day: &mut LastDay) -> Result<EventTime, TimeError> {
-        let ms = match iso(text, last_day) {
-            Some((local, b"Z")) => local,
-            Some((local, b"")) => self.in_zone(local, "")?,
-            Some((local, zone)) if let Some(seconds) = std::str::from_utf8(zone).ok().and_then(offset_seconds) => {
-                local - i64::from(seconds) * 1000
-            }
-            _ => match thirteen_digits(text) {
-                Some(ms) => ms,
-                None => self.spelled(text)?,
+        let ms = match epoch(text) {
+            Some(ms) => ms,
+            None => match iso(text, last_day).or_else(|| common_log(text, last_day)) {
+                Some((local, b"Z")) => local,
+                Some((local, b"")) => self.in_zone(local, "")?,
+                Some((local, zone)) if let Some(offset) = offset_ms(zone) => local - offset,
+                _ => self.spelled(text)?,
             },
         };
         /// [`EventTime::end`], without the calendar.
@@ -71,6 +69,7 @@ impl Times {
         u64::try_from(ms).ok().filter(|ms| *ms < END_MS).map(EventTime).ok_or(TimeError::OutOfRange)
     }
 
+    #[inline(never)]
     fn spelled(&self, text: &[u8]) -> Result<i64, TimeError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(TimeError::NoTime);
@@ -169,40 +168,114 @@ pub fn looks_like_time(text: &str) -> bool {
 /// Reads `YYYY-MM-DD hh:mm:ss[.fraction]`. Returns milliseconds as if it were UTC, and the rest.
 #[inline]
 fn iso<'a>(text: &'a [u8], last_day: &mut LastDay) -> Option<(i64, &'a [u8])> {
-    let (day, rest) = text.split_first_chunk::<10>()?;
-    let (&[b'T' | b' ', h0, h1, b':', m0, m1, b':', s0, s1], rest) = rest.split_first_chunk::<9>()? else {
+    let (&[y0, y1, y2, y3, b'-', n0, n1, b'-', d0, d1, b'T' | b' '], rest) = text.split_first_chunk::<11>()? else {
         return None;
     };
-    let two = |tens: u8, ones: u8| {
-        (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| u32::from(tens - b'0') * 10 + u32::from(ones - b'0'))
-    };
-    let start = match *last_day {
-        Some((last, start)) if last == *day => start,
-        _ => {
-            let [y0, y1, y2, y3, b'-', n0, n1, b'-', d0, d1] = *day else { return None };
-            let start = date::days(two(y0, y1)? * 100 + two(y2, y3)?, two(n0, n1)?, two(d0, d1)?)? * MS_PER_DAY;
-            *last_day = Some((*day, start));
-            start
-        }
-    };
-    let (hour, minute, second) = (two(h0, h1)?, two(m0, m1)?, two(s0, s1)?);
-    let (ms, rest) = fraction_ms(rest)?;
-    let seconds = i64::from((hour * 60 + minute) * 60 + second);
-    (hour < 24 && minute < 60 && second < 60).then_some((start + seconds * 1000 + ms.cast_signed(), rest))
+    let start = start_of_day([y0, y1, y2, y3, b'-', n0, n1, b'-', d0, d1, 0, 0], last_day, || {
+        date::days(two(y0, y1)? * 100 + two(y2, y3)?, two(n0, n1)?, two(d0, d1)?)
+    })?;
+    clock(rest).map(|(ms, rest)| (start + ms, rest))
 }
 
-/// Milliseconds of the years 2001 to 2255, as most load testers write them.
+/// Like [`iso`] for `DD/Mon/YYYY:hh:mm:ss[.fraction]`, as in the Common Log Format.
 #[inline]
-fn thirteen_digits(text: &[u8]) -> Option<i64> {
-    let digits: &[u8; 13] = text.try_into().ok()?;
-    let number =
-        digits.iter().try_fold(0, |ms, digit| digit.is_ascii_digit().then(|| ms * 10 + i64::from(digit - b'0')));
-    number.filter(|_| (b'1'..=b'8').contains(&digits[0]))
+fn common_log<'a>(text: &'a [u8], last_day: &mut LastDay) -> Option<(i64, &'a [u8])> {
+    let (day, rest) = text.split_first_chunk::<12>()?;
+    let [d0, d1, b'/', n0, n1, n2, b'/', y0, y1, y2, y3, b':'] = *day else { return None };
+    let start = start_of_day(*day, last_day, || {
+        let month = date::MONTHS.iter().position(|name| name.as_bytes()[..3].eq_ignore_ascii_case(&[n0, n1, n2]))?;
+        date::days(two(y0, y1)? * 100 + two(y2, y3)?, month as u32 + 1, two(d0, d1)?)
+    })?;
+    clock(rest).map(|(ms, rest)| (start + ms, rest))
+}
+
+/// The start of the day that is written as `day`. `days` is called only if that is not the last day.
+#[inline(always)]
+fn start_of_day(day: [u8; 12], last_day: &mut LastDay, days: impl FnOnce() -> Option<i64>) -> Option<i64> {
+    match *last_day {
+        Some((last, start)) if last == day => Some(start),
+        _ => Some(last_day.insert((day, days()? * MS_PER_DAY)).1),
+    }
+}
+
+/// Reads `hh:mm:ss[.fraction]`. Returns milliseconds and the rest.
+#[inline(always)]
+fn clock(text: &[u8]) -> Option<(i64, &[u8])> {
+    let (&[h0, h1, b':', m0, m1, b':', s0, s1], rest) = text.split_first_chunk::<8>()? else { return None };
+    let (hour, minute, second) = (two(h0, h1)?, two(m0, m1)?, two(s0, s1)?);
+    let (ms, rest) = match *rest {
+        // Python's logging and Log4j write a comma.
+        [b'.' | b',', m0, m1, m2 @ b'0'..=b'9', ref after @ ..] if !after.first().is_some_and(u8::is_ascii_digit) => {
+            (u64::from(two(m0, m1)? * 10 + u32::from(m2 - b'0')), after)
+        }
+        [b'.', ..] => fraction_ms(rest)?,
+        _ => (0, rest),
+    };
+    let seconds = i64::from((hour * 60 + minute) * 60 + second);
+    (hour < 24 && minute < 60 && second < 60).then_some((seconds * 1000 + ms.cast_signed(), rest))
+}
+
+/// Reads a zone such as `+01:00`, `-0500` or `UTC`, which may follow a space.
+#[inline]
+fn offset_ms(zone: &[u8]) -> Option<i64> {
+    let zone = zone.strip_prefix(b" ").unwrap_or(zone);
+    let seconds = match *zone {
+        [sign @ (b'+' | b'-'), h0, h1, m0, m1] | [sign @ (b'+' | b'-'), h0, h1, b':', m0, m1] => {
+            let hours = two(h0, h1).filter(|hours| *hours < 24)?;
+            let minutes = two(m0, m1).filter(|minutes| *minutes < 60)?;
+            i64::from(hours * 3600 + minutes * 60) * if sign == b'-' { -1 } else { 1 }
+        }
+        _ => i64::from(offset_seconds(std::str::from_utf8(zone).ok()?)?),
+    };
+    Some(seconds * 1000)
+}
+
+#[inline(always)]
+fn two(tens: u8, ones: u8) -> Option<u32> {
+    (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| u32::from(tens - b'0') * 10 + u32::from(ones - b'0'))
+}
+
+/// Reads seconds, milliseconds, microseconds or nanoseconds of the years 2001 to 2255, with or without a fraction. Returns milliseconds.
+#[inline]
+fn epoch(text: &[u8]) -> Option<i64> {
+    let append = |ms: i64, digit: &u8| digit.is_ascii_digit().then(|| ms * 10 + i64::from(digit - b'0'));
+    let (seconds @ [b'1'..=b'8', ..], rest) = text.split_first_chunk::<10>()? else { return None };
+    let seconds = seconds.iter().try_fold(0, append)?;
+    let (digits, fraction) = rest.split_at(rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    let (fraction, []) = fraction_ms(fraction)? else { return None };
+    match digits.len() {
+        0 => Some(seconds * 1000 + fraction.cast_signed()),
+        3 | 6 | 9 => digits[..3].iter().try_fold(seconds, append),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    const DAY: &str = "(202[46]-(02|12|13)-(01|29|31)[T ]|(01|29|31)/(Feb|dec|Foo)/202[46]:)";
+    const CLOCK: &str = "[012][0-4]:[056][09]:[05][09]([.,][0-9]{1,7})?( ?(Z|UTC|[+-][012][04]:?[036]0))?";
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn the_fast_paths_read_what_the_general_path_reads(
+            dates in prop::collection::vec(prop::string::string_regex(&format!("{DAY}{CLOCK}")).unwrap(), 8),
+            numbers in prop::collection::vec("[0-9]{9,20}([.][0-9]{0,7})?", 4),
+            zone in prop::sample::select(vec!["", "+01:00"]),
+        ) {
+            let times = Times { zone: zone.parse().ok(), ..Times::default() };
+            let mut last_day = None;
+            for text in dates.iter().chain(&numbers) {
+                let general = times.spelled(text.as_bytes()).map(|ms| EventTime(ms.cast_unsigned()));
+                prop_assert_eq!(times.read(text.as_bytes(), &mut last_day), general, "{}", text);
+            }
+        }
+    }
 
     fn read(text: &str, zone: &str, order: &str) -> Result<String, TimeError> {
         let times = Times { zone: zone.parse().ok(), order: order.parse().ok(), may_be_rounded: true };

@@ -1,10 +1,15 @@
-//! Chooses the fields of app, time and response time: those that the user names, those of a known tool, or by their names and values.
+//! Chooses the fields of an event: those that the user names, those of a known tool, or by their names and values.
 
-use super::tools::{APP_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
-use crate::cells::number::without_unit;
+use super::tools::{
+    APP_NAMES, METHOD_NAMES, Numbers, ROUTE_NAMES, STATUS_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS,
+    WEIGHT_NAMES, WRAPPERS,
+};
+use crate::cells::number::{Marks, has_unit, response_time};
 use crate::cells::record::{APP, CLOCK, KIND, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
-use crate::mapping::{Mapping, Unit};
+use crate::mapping::{Mapping, OptionStyle, Unit};
+use crate::optional::{OptionalField, request_parts};
+use crate::options::Options;
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
@@ -27,7 +32,7 @@ impl Column {
 }
 
 /// The fields that events are made of.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Choice {
     /// The program that has written the input, if it is known.
     pub tool: Option<&'static str>,
@@ -41,6 +46,33 @@ pub struct Choice {
     pub kinds: &'static [&'static str],
     /// Whether the response time was chosen by a part of its name alone.
     pub is_vague: bool,
+    /// The optional fields and the numbers of their columns. A column may also be one of `columns`.
+    pub optional: Vec<(OptionalField, usize)>,
+    /// The optional fields that the first records do not have, with their names; see [`Choice::add_unseen`].
+    pub unseen: Vec<(OptionalField, String)>,
+    /// The name of the field that the tool counts requests in.
+    pub weight_name: Option<String>,
+    /// The name of a field that looks like a weight, but is not read as one.
+    pub unread_weight: Option<String>,
+    /// See [`Tool::has_messages`].
+    pub has_messages: bool,
+    /// Whether `unit` holds only if some value has a fraction.
+    pub needs_fractions: bool,
+    /// See [`Tool::is_load_test`].
+    pub is_load_test: bool,
+    /// The unit of the times, if they count from [`Options::start`].
+    pub offset_unit: Option<Unit>,
+}
+
+impl Choice {
+    /// For records that name their fields: adds the optional fields that only later records may have, such as `error`, to `columns` and
+    /// to [`Choice::optional`].
+    pub fn add_unseen(&mut self, columns: &mut Vec<Column>) {
+        for (field, name) in self.unseen.drain(..) {
+            self.optional.push((field, columns.len()));
+            columns.push(Column::new(name, String::new()));
+        }
+    }
 }
 
 /// What people call an input, and why its fields cannot be chosen.
@@ -49,11 +81,16 @@ pub type AmbiguousColumns = (&'static str, String);
 /// The known tool that has these fields.
 pub fn tool_of(columns: &[Column]) -> Option<&'static Tool<'static>> {
     let has = |name: &&str| name.is_empty() || columns.iter().any(|column| column.name == *name);
-    TOOLS.iter().find(|tool| tool.signs.iter().chain([&tool.time, &tool.value]).all(has))
+    let has_fraction = |name: &str| columns.iter().any(|column| column.name == name && column.sample.contains('.'));
+    TOOLS.iter().find(|tool| {
+        tool.signs.iter().chain([&tool.time, &tool.value]).all(has)
+            && !(tool.numbers == Numbers::Whole && has_fraction(tool.value))
+    })
 }
 
 /// Chooses the fields. The error says what is missing, and how to give it.
-pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) -> Result<Choice, String> {
+pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) -> Result<Choice, String> {
+    let mapping = &options.mapping;
     let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
     let mut chosen = [None; 5];
@@ -76,12 +113,49 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, mapping: &Mapping) ->
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
     let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
     let names = chosen.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
-    if unit.is_none() && !matches!(without_unit(&columns[value].sample), Some((_, Some(_)))) {
-        let (option, sample) = (mapping.voice.option("unit", "s|ms|us|ns"), shown(&columns[value].sample));
-        return Err(format!("the unit of {} is unknown (example value: {sample}); pass {option}", names[VALUE]));
+    if unit.is_none() && !has_unit(&columns[value].sample) {
+        return Err(unknown_unit(&names[VALUE], &columns[value].sample, mapping.voice));
     }
-    let kinds = tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds);
-    Ok(Choice { tool: tool.map(|tool| tool.name), columns: chosen, names, unit, kinds, is_vague: vague.is_some() })
+    let is_unit_of_tool = mapping.unit.is_none() && unit_of_tool.is_some();
+    let mut choice = Choice {
+        tool: tool.map(|tool| tool.name),
+        columns: chosen,
+        kinds: tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds),
+        is_vague: vague.is_some(),
+        needs_fractions: is_unit_of_tool && tool.is_some_and(|tool| tool.numbers == Numbers::Fractions),
+        is_load_test: tool.is_some_and(|tool| tool.is_load_test),
+        has_messages: tool.is_some_and(|tool| tool.has_messages),
+        offset_unit: chosen[TIME].map_or(Ok(None), |time| fields.offset_unit(time, tool, options))?,
+        names,
+        unit,
+        ..Choice::default()
+    };
+    fields.choose_optional(&mut choice, tool, options)?;
+    Ok(choice)
+}
+
+/// The message for a field whose unit nothing shows. It has the value of `sample` in each unit.
+pub fn unknown_unit(name: &str, sample: &str, option_style: OptionStyle) -> String {
+    let reading = |unit: Unit| {
+        let value = response_time(sample.as_bytes(), Some(unit), Marks::PointAssumed).ok()?;
+        Some(format!("{} ms if the unit is {unit}", value.as_ms()))
+    };
+    let units = [Unit::Seconds, Unit::Milliseconds, Unit::Microseconds, Unit::Nanoseconds];
+    let readings: Vec<String> = units.into_iter().filter_map(reading).collect();
+    let example = match readings.is_empty() {
+        true => format!("example value: {}", shown(sample)),
+        false => format!("{} is {}", shown(sample), readings.join(", ")),
+    };
+    format!("the unit of {name} is unknown ({example}); pass {}", option_style.option("unit", "s|ms|us|ns"))
+}
+
+/// What a field tells about a request. Only one field is read for each.
+fn purpose(field: OptionalField) -> OptionalField {
+    match field {
+        OptionalField::Request => OptionalField::Route,
+        OptionalField::Exception => OptionalField::Error,
+        other => other,
+    }
 }
 
 /// Whether headers have such a name.
@@ -209,7 +283,9 @@ impl Fields<'_> {
         }
         let is_pair = |date: &usize| {
             !chosen.contains(&Some(date + 1))
+                && sample(*date).contains(|letter: char| letter.is_ascii_digit())
                 && self.columns.get(date + 1).is_some_and(|clock| clock.sample.contains(':'))
+                && !is_time(date + 1)
                 && looks_like_time(&format!("{} {}", sample(*date), sample(date + 1)))
         };
         if let Some(date) = only(self.free(chosen).filter(is_pair)) {
@@ -221,18 +297,107 @@ impl Fields<'_> {
     }
 
     fn value(&self, chosen: &Chosen) -> Option<usize> {
-        self.likeliest(VALUE_NAMES, chosen, |column| !self.columns[column].sample.contains(':'))
+        self.likeliest(VALUE_NAMES, chosen, |column| {
+            let sample = &self.columns[column].sample;
+            // A duration of .NET looks like a time of day, so only its name can tell.
+            !sample.contains(':') || (!["time", "value"].contains(&self.keys[column].last.as_str()) && has_unit(sample))
+        })
+    }
+
+    /// The unit of the times in this column, if they count from a start.
+    fn offset_unit(&self, time: usize, tool: Option<&Tool<'_>>, options: &Options) -> Result<Option<Unit>, String> {
+        let Column { name, sample, .. } = &self.columns[time];
+        let of_tool = tool.filter(|tool| tool.time == name.as_str()).and_then(|tool| tool.offset_unit);
+        let (name, start) = (fit_name(name), self.mapping.voice.option("start", "2026-11-22T20:15:03Z"));
+        match (options.start, of_tool.or(self.keys[time].unit)) {
+            (None, _) if of_tool.is_some() => Err(format!(
+                "{name} counts from the start of the run, which the input does not have; pass that time, as in {start}"
+            )),
+            (None, _) => Ok(None),
+            (Some(_), _) if looks_like_time(sample) => Ok(None),
+            (Some(_), None) => Err(format!(
+                "the unit of the offsets in {name} is unknown; end the name of the field with the unit, as in offset_ms"
+            )),
+            (Some(_), unit) => Ok(unit),
+        }
+    }
+
+    /// Chooses the optional fields: those that the user names, those of the tool, those with the native names, then common names.
+    fn choose_optional(&self, choice: &mut Choice, tool: Option<&Tool<'_>>, options: &Options) -> Result<(), String> {
+        use OptionalField::{Error, Method, OtherApp, Request, Route, Status, Success, Weight};
+        let chosen = choice.columns;
+        let sample = |column: usize| self.columns[column].sample.as_str();
+        let exactly = |name: &str| self.columns.iter().rposition(|column| column.name == name);
+        // Loggers put the fields of a request into one object, as in `Properties.Elapsed` and `Properties.StatusCode`.
+        let object = |column: usize| self.columns[column].name.rsplit_once('.').map(|(object, _)| object);
+        let is_beside_value = |column: usize| chosen[VALUE].is_some_and(|value| object(value) == object(column));
+        let common = |names: &[&str], fits: &dyn Fn(&str) -> bool| {
+            let named = |name: &&str| self.free(&chosen).find(|at| self.keys[*at].whole == *name && fits(sample(*at)));
+            let beside = |name: &&str| {
+                self.free(&chosen).find(|at| self.keys[*at].last == *name && is_beside_value(*at) && fits(sample(*at)))
+            };
+            names.iter().find_map(named).or_else(|| names.iter().find_map(beside))
+        };
+        let is_request = |text: &str| request_parts(text).is_some();
+        let is_status = |text: &str| text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_digit());
+        let is_app_given = self.mapping.app.is_some() || self.mapping.fixed_app.is_some();
+        let of_tool = tool.map_or(&[][..], |tool| tool.optional).iter().copied();
+        let of_tool = of_tool.filter(|(field, _)| *field != OtherApp || !is_app_given);
+        let native = [(Route, "route"), (Method, "method"), (Status, "status"), (Error, "error")];
+        let free_native = native.map(|(field, name)| (field, exactly(name).filter(|at| !chosen.contains(&Some(*at)))));
+
+        let route = self.named(&options.route, "route-field")?;
+        let mut found = vec![
+            (if route.is_some_and(|route| is_request(sample(route))) { Request } else { Route }, route),
+            (Status, self.named(&options.status, "status-field")?),
+        ];
+        found.extend(of_tool.clone().map(|(field, name)| (field, exactly(name))));
+        // Loggers also use `status` for a level, such as "info", beside a field with the code.
+        let is_code = |(field, column): &(OptionalField, Option<usize>)| {
+            *field != Status
+                || column.is_some_and(|column| sample(column).starts_with(|first: char| first.is_ascii_digit()))
+        };
+        found.extend(free_native.into_iter().filter(is_code));
+        found.extend([
+            (Request, common(ROUTE_NAMES, &is_request)),
+            (Method, common(METHOD_NAMES, &|_| true)),
+            (Status, common(STATUS_NAMES, &is_status)),
+            (Success, common(&["success"], &|_| true)),
+        ]);
+        found.extend(free_native);
+        found.push((Status, common(STATUS_NAMES, &|_| true)));
+
+        let mut purposes = Vec::new();
+        for (field, column) in found {
+            let Some(column) = column else { continue };
+            if !purposes.contains(&purpose(field)) && choice.optional.iter().all(|(_, other)| *other != column) {
+                purposes.push(purpose(field));
+                choice.optional.push((field, column));
+            }
+        }
+        for (field, name) in of_tool.chain(native) {
+            if !purposes.contains(&purpose(field)) && exactly(name).is_none() {
+                purposes.push(purpose(field));
+                choice.unseen.push((field, name.to_owned()));
+            }
+        }
+        let weight = choice.optional.iter().find(|(field, _)| matches!(*field, Weight | OptionalField::Samples));
+        choice.weight_name = weight.map(|(_, column)| fit_name(&self.columns[*column].name));
+        let is_count = |text: &str| text.parse::<u32>().is_ok();
+        let unread = common(WEIGHT_NAMES, &is_count).filter(|_| tool.is_none());
+        choice.unread_weight = unread.map(|column| fit_name(&self.columns[column].name));
+        Ok(())
     }
 
     /// The only column with a unit, if its name has a word for a response time, or nothing else: `timeout_ms` has a unit, too.
     fn vague_value(&self, chosen: &Chosen) -> Option<usize> {
-        let has_unit = |column: &usize| {
+        let names_unit = |column: &usize| {
             let Column { name, sample, .. } = &self.columns[*column];
             self.keys[*column].unit.is_some()
                 && !name.starts_with(|first: char| first.is_ascii_digit())
                 && !looks_like_time(sample)
         };
-        only(self.free(chosen).filter(has_unit)).filter(|column| {
+        only(self.free(chosen).filter(names_unit)).filter(|column| {
             let name = &self.keys[*column].whole;
             name.is_empty() || (VALUE_WORDS.iter().any(|word| name.contains(word)) && !name.contains("timeout"))
         })

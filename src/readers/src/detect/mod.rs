@@ -4,13 +4,18 @@ pub mod columns;
 pub mod tools;
 pub mod unsupported;
 
-use super::layout::{Layout, Shape, lines};
+use super::layout::{Encoded, Layout};
+use super::left_out::LeftOut;
+use super::mapped::{Shape, lines};
 use super::mapping::Mapping;
+use super::options::Options;
 use crate::Reason;
 use crate::cells::record::{VALUE, shown};
+use crate::formats::documents::{self, Document};
 use crate::formats::objects::Objects;
 use crate::formats::table::{CSV_NAME, HEADER_LINES_MAX};
-use crate::formats::{access_log, gatling, jmeter_xml, objects, otlp, table};
+use crate::formats::wrappers::Wrapper;
+use crate::formats::{gatling, jmeter_xml, logs, objects, table};
 use crate::ndjson::{LINE_BYTES_MAX, exact_line};
 use crate::stages::encoding::{CarriageReturns, Utf16, text};
 use crate::stages::json_values::JsonValues;
@@ -20,6 +25,7 @@ use columns::{AmbiguousColumns, Choice, choose, tool_of};
 use hourmark_model::domain::TimeLimits;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 
 /// Bytes at the start of an input that decide what it is.
@@ -87,7 +93,7 @@ enum Step {
     Utf16(Utf16),
     CarriageReturns,
     JsonValues { opens_envelopes: bool },
-    Spans,
+    Document(Document),
     Samples,
     GatlingRecords,
 }
@@ -98,7 +104,7 @@ impl Step {
             Step::Utf16(stage) => Box::new(stage),
             Step::CarriageReturns => Box::new(CarriageReturns::default()),
             Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),
-            Step::Spans => Box::new(otlp::Spans::default()),
+            Step::Document(document) => document.stage(),
             Step::Samples => Box::new(jmeter_xml::Samples::default()),
             Step::GatlingRecords => Box::new(gatling::Records::default()),
         }
@@ -159,7 +165,7 @@ struct Head<'a> {
     input: &'a [u8],
     /// Lines of the input before `bytes`; see [`Head::at_named_fields`].
     lines_skipped: u64,
-    mapping: &'a Mapping,
+    options: &'a Options,
     origin: Origin,
 }
 
@@ -170,6 +176,8 @@ enum Origin {
     Input,
     /// They are the rows of a Parquet file, printed as CSV.
     ParquetRows,
+    /// They are the lines within a [`Wrapper`].
+    Unwrapped,
 }
 
 impl Origin {
@@ -186,32 +194,58 @@ impl Origin {
 ///
 /// Further bytes of `head` are searched only for JSON fields that the mapping names and the first lines do not have.
 pub fn recognise(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    Head::new(head, is_whole, mapping).recognise()
+    Options::from(mapping.clone()).recognise(head, is_whole)
 }
 
 /// Like [`recognise`] for the rows of a Parquet file that the caller has printed as CSV. The plan and the messages name Parquet.
 pub fn recognise_parquet_rows(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    let head = Head { origin: Origin::ParquetRows, ..Head::new(head, is_whole, mapping) };
-    let mut plan = head.recognise()?;
-    plan.name = match plan.name.as_str() {
-        CSV_NAME => PARQUET_NAME.to_owned(),
-        tool => format!("{tool} in {PARQUET_NAME}"),
-    };
-    Ok(plan)
+    Options::from(mapping.clone()).recognise_parquet_rows(head, is_whole)
 }
 
 /// Like [`recognise`] for an input that is declared to be NDJSON: each line is judged alone, and has the usual names unless the mapping
 /// gives others or a known program has written it.
 pub fn recognise_lines(head: &[u8], is_whole: bool, mapping: &Mapping) -> Result<Plan, DetectError> {
-    let head = Head::new(head, is_whole, mapping).decoded()?;
-    if otlp::is_traces(head.start()) {
-        return head.spans();
+    Options::from(mapping.clone()).recognise_lines(head, is_whole)
+}
+
+impl Options {
+    /// Like [`recognise`], with all options.
+    pub fn recognise(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
+        Head::new(head, is_whole, self).recognise()
     }
-    let is_of_tool = || objects::columns(head.lines().take(SAMPLED)).is_some_and(|columns| tool_of(&columns).is_some());
-    if head.mapping.is_empty() && (head.lines().any(has_own_names) || !is_of_tool()) {
-        Ok(head.usual(""))
-    } else {
-        head.objects("")
+
+    /// Like [`recognise_parquet_rows`], with all options.
+    pub fn recognise_parquet_rows(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
+        let head = Head { origin: Origin::ParquetRows, ..Head::new(head, is_whole, self) };
+        let mut plan = head.recognise()?;
+        plan.name = match plan.name.as_str() {
+            CSV_NAME => PARQUET_NAME.to_owned(),
+            tool => format!("{tool} in {PARQUET_NAME}"),
+        };
+        Ok(plan)
+    }
+
+    /// Like [`recognise_lines`], with all options.
+    pub fn recognise_lines(&self, head: &[u8], is_whole: bool) -> Result<Plan, DetectError> {
+        if self.log_format.is_some() {
+            return self.recognise(head, is_whole);
+        }
+        let head = Head::new(head, is_whole, self).decoded()?;
+        if let Some(document) = documents::recognise(head.start()) {
+            return head.document(document);
+        }
+        if let Some(Ok(plan)) = head.wrapped()
+            && plan.has_event
+        {
+            return Ok(plan);
+        }
+        let is_of_tool =
+            || objects::columns(head.lines().take(SAMPLED)).is_some_and(|columns| tool_of(&columns).is_some());
+        if self.is_empty() && (head.lines().any(has_own_names) || !is_of_tool()) {
+            Ok(head.usual(""))
+        } else {
+            head.objects("")
+        }
     }
 }
 
@@ -225,15 +259,15 @@ pub fn has_own_names(line: &[u8]) -> bool {
 }
 
 impl<'a> Head<'a> {
-    fn new(input: &'a [u8], is_whole: bool, mapping: &'a Mapping) -> Head<'a> {
+    fn new(input: &'a [u8], is_whole: bool, options: &'a Options) -> Head<'a> {
         let is_whole = is_whole && input.len() <= HEAD_BYTES;
         let bytes = Cow::Borrowed(&input[..input.len().min(HEAD_BYTES)]);
-        Head { bytes, is_whole, steps: Vec::new(), input, lines_skipped: 0, mapping, origin: Origin::Input }
+        Head { bytes, is_whole, steps: Vec::new(), input, lines_skipped: 0, options, origin: Origin::Input }
     }
 
     fn recognise(self) -> Result<Plan, DetectError> {
         if gatling::is_binary(&self.bytes) {
-            return self.after(Step::GatlingRecords)?.objects("Gatling");
+            return self.after(Step::GatlingRecords)?.objects(gatling::NAME);
         }
         if let Some(what) = unsupported::by_magic(&self.bytes) {
             return Err(DetectError::new(what));
@@ -242,10 +276,53 @@ impl<'a> Head<'a> {
         if CarriageReturns::end_lines_of(&head.bytes) {
             head = head.after(Step::CarriageReturns)?;
         }
-        head.text().map_err(|error| match unsupported::by_words(&head.bytes) {
+        // A line that starts like a wrapper may be a whole record, as that of a load balancer which starts with its time.
+        let recognised = match head.wrapped() {
+            Some(Ok(plan)) if plan.has_event => Ok(plan),
+            Some(wrapped) => head.text().or(wrapped),
+            None => head.text(),
+        };
+        recognised.map_err(|error| match unsupported::by_words(&head.bytes) {
             Some(what) if error.plan.is_none() => DetectError::new(what),
             _ => error,
         })
+    }
+
+    /// The plan for the lines within a container's log; `None` if the lines have no wrapper.
+    fn wrapped(&self) -> Option<Result<Plan, DetectError>> {
+        // The first word of a log's line is then the name of the container.
+        if matches!(self.origin, Origin::ParquetRows) || self.options.mapping.app.as_deref() == Some("first") {
+            return None;
+        }
+        let wrapper = Wrapper::detect(&self.lines().take(SAMPLED).collect::<Vec<_>>())?;
+        let (mut bytes, mut scratch, mut written) = (Vec::new(), Vec::new(), 1);
+        for (number, line) in lines(self.whole_lines()) {
+            // Lines keep their numbers, for messages.
+            bytes.extend((written..number).map(|_| b'\n'));
+            bytes.extend_from_slice(wrapper.unwrap(line, &mut scratch).unwrap_or_default());
+            written = number;
+        }
+        bytes.push(b'\n');
+        let steps = self.steps.clone();
+        let inner = Head { bytes: Cow::Owned(bytes), steps, input: &[], origin: Origin::Unwrapped, ..*self };
+        let wrap = |mut plan: Plan| {
+            let is_by_lines = plan.steps == self.steps && !plan.layout.is_usual();
+            plan.name = format!("{} in {}", if plan.name.is_empty() { "NDJSON" } else { &plan.name }, wrapper.name());
+            plan.layout.wrap(&wrapper);
+            is_by_lines.then_some(plan)
+        };
+        let no_requests = || DetectError::new(&format!("{}, but its first lines are not requests", wrapper.name()));
+        Some(match inner.text() {
+            Ok(plan) => wrap(plan).ok_or_else(no_requests),
+            Err(DetectError { message, plan }) => {
+                Err(DetectError { message, plan: plan.and_then(|plan| wrap(*plan)).map(Box::new) })
+            }
+        })
+    }
+
+    /// Whether lines with the native names can be passed on as they are.
+    fn may_be_native(&self) -> bool {
+        self.options.is_empty() && !matches!(self.origin, Origin::Unwrapped)
     }
 
     fn after(&self, step: Step) -> Result<Head<'a>, DetectError> {
@@ -278,13 +355,25 @@ impl<'a> Head<'a> {
 
     fn text(&self) -> Result<Plan, DetectError> {
         let sample: Vec<&[u8]> = self.lines().take(SAMPLED).collect();
+        // A format string may describe lines of JSON or a table.
+        if self.options.log_format.is_some()
+            && !sample.is_empty()
+            && let Some(plan) = self.log(&sample)
+        {
+            return plan;
+        }
         let own = sample.iter().filter(|line| has_own_names(line)).count();
         if own > 0 && 2 * own >= sample.len() {
             return self.objects("");
         }
+        if let Some(what) = unsupported::by_first_key(self.start()) {
+            return Err(DetectError::new(what));
+        }
+        if let Some(document) = documents::recognise(self.start()) {
+            return self.document(document);
+        }
         match self.start() {
             [b'<', ..] if jmeter_xml::is_results(self.start()) => self.after(Step::Samples)?.objects("JMeter"),
-            [b'{', ..] if otlp::is_traces(self.start()) => self.spans(),
             [b'{' | 0x1E, ..] => self.json(),
             [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[' | b']', ..] | []) => {
                 self.after(Step::JsonValues { opens_envelopes: false })?.objects("a JSON array")
@@ -294,17 +383,13 @@ impl<'a> Head<'a> {
         }
     }
 
-    fn spans(&self) -> Result<Plan, DetectError> {
-        let mut head = self.after(Step::JsonValues { opens_envelopes: false })?.after(Step::Spans)?;
-        if head.lines().next().is_some() {
-            return head.objects("OTLP spans");
-        }
-        // The first document goes on after the head, or has no request. The fields are known all the same.
-        let example = r#"{"service.name":"a","name":"a","startTimeUnixNano":0,"duration_ns":0}"#;
-        let app = self.mapping.app.as_ref().filter(|app| !example.contains(&format!("\"{app}\"")));
-        let attribute = app.map_or(String::new(), |app| format!("{}:\"a\",", serde_json::Value::from(app.as_str())));
-        head.bytes = Cow::Owned(format!("{{{attribute}{}\n", &example[1..]).into_bytes());
-        head.objects("OTLP spans").map(|plan| Plan { has_event: false, ..plan })
+    fn document(&self, document: Document) -> Result<Plan, DetectError> {
+        let records = self.after(Step::JsonValues { opens_envelopes: document.opens_envelopes() })?;
+        // As if the input ended here: the stage holds spans back until their parents may have come.
+        let head = Head { is_whole: true, ..records }.after(Step::Document(document))?;
+        let (objects, choice) =
+            document.fields(head.lines(), self.options).map_err(|why| DetectError::unclear((document.name(), why)))?;
+        head.mapped(Shape::Objects(objects), &choice, document.name())
     }
 
     /// An input that begins with an object.
@@ -368,7 +453,8 @@ impl<'a> Head<'a> {
     ///
     /// A log shipper's request may have megabytes of other log lines before its first event.
     fn at_named_fields(&self) -> Option<Head<'a>> {
-        let named = [&self.mapping.app, &self.mapping.time, &self.mapping.value].into_iter().flatten();
+        let mapping = &self.options.mapping;
+        let named = [&mapping.app, &mapping.time, &mapping.value].into_iter().flatten();
         // Of `DATE+TIME`, the date is enough.
         let fields: Vec<[&str; 2]> =
             named.map(|name| [name.trim(), name.split(['+', ' ']).next().unwrap_or_default()]).collect();
@@ -391,22 +477,20 @@ impl<'a> Head<'a> {
     /// Like [`Head::objects`], by the fields of the first lines alone.
     fn sampled_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
         let is_few = self.lines().nth(FEW).is_none();
-        if self.lines().next().is_none() || (self.mapping.is_empty() && self.lines().any(has_own_names)) {
+        if self.lines().next().is_none() || (self.may_be_native() && self.lines().any(has_own_names)) {
             let plan = self.usual(name);
             return if plan.has_event || is_few { Ok(plan) } else { self.tried(plan) };
         }
         let shown_name = if name.is_empty() { "NDJSON" } else { name };
         let mut why = None;
         for count in [SAMPLED, SAMPLED_MAX] {
-            let Some(columns) = objects::columns(self.lines().take(count)).filter(|columns| !columns.is_empty()) else {
-                continue;
-            };
-            let own = columns
+            let Some((columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
+            let are_own = columns
                 .iter()
-                .filter(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
-            match choose(&columns, tool_of(&columns), self.mapping) {
+                .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
+            match choose(&columns, tool, self.options) {
                 Ok(choice) => return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name),
-                Err(_) if is_few && self.mapping.is_empty() && own.count() == columns.len() => {
+                Err(_) if is_few && self.may_be_native() && are_own => {
                     return Ok(self.usual(name));
                 }
                 Err(unclear) => why = Some(unclear),
@@ -414,39 +498,49 @@ impl<'a> Head<'a> {
         }
         match why {
             Some(why) => Err(DetectError::unclear((shown_name, why))),
-            None if is_few && self.mapping.is_empty() => Ok(self.usual(name)),
+            None if is_few && self.may_be_native() => Ok(self.usual(name)),
             None => self.tried(self.usual(name)),
         }
+    }
+
+    /// The plan for a text log; `None` if the lines are not one.
+    fn log(&self, sample: &[&[u8]]) -> Option<Result<Plan, DetectError>> {
+        Some(match logs::recognise(sample, self.options)? {
+            Ok(logs::Recognised { log, choice, name }) => {
+                self.mapped(Shape::Log(log), &Choice { tool: None, ..choice }, &name)
+            }
+            Err(message) => Err(DetectError { message, plan: None }),
+        })
     }
 
     /// An input that is not JSON from its first byte on.
     fn words(&self, sample: &[&[u8]]) -> Result<Plan, DetectError> {
         if let Some(columns) = gatling::columns(self.lines()) {
-            let choice = choose(&columns, tool_of(&columns), self.mapping)
-                .map_err(|why| DetectError::unclear(("Gatling", why)))?;
-            return self.mapped(Shape::Gatling(choice.columns), &choice, "Gatling");
+            let choice = choose(&columns, tool_of(&columns), self.options)
+                .map_err(|why| DetectError::unclear((gatling::NAME, why)))?;
+            return self.mapped(Shape::Gatling(gatling::Lines::new(&choice)), &choice, gatling::NAME);
         }
-        let table = match table::recognise(&sample[..sample.len().min(HEADER_LINES_MAX + 10)], self.mapping) {
+        // The rows of a table may contain log messages, so an error is reported only if no other format fits.
+        let log = match self.log(sample) {
+            Some(Ok(plan)) => return Ok(plan),
+            log => log.and_then(Result::err),
+        };
+        let table = match table::recognise(&sample[..sample.len().min(HEADER_LINES_MAX + 10)], self.options) {
             Some(Ok((table, choice))) => {
                 let name = table.name();
                 return self.mapped(Shape::Table(table), &choice, name);
             }
-            Some(Err((name, why))) => Some((self.origin.name_in_errors(name), why)),
-            None => None,
-        };
-        let log = match access_log::recognise(sample, self.mapping) {
-            Some(Ok((log, choice))) => return self.mapped(Shape::AccessLog(log), &choice, "an access log"),
-            Some(Err(unclear)) => Some(unclear),
+            Some(Err((name, why))) => Some(DetectError::unclear((self.origin.name_in_errors(name), why))),
             None => None,
         };
         // Programs print a banner before their lines of JSON.
-        if (!self.mapping.is_empty() || self.lines().any(|line| line.starts_with(b"{\"")))
+        if (!self.options.mapping.is_empty() || self.lines().any(|line| line.starts_with(b"{\"")))
             && let Ok(plan) = self.objects("")
             && plan.has_event
         {
             return Ok(plan);
         }
-        Err(log.or(table).map(DetectError::unclear).unwrap_or_else(|| {
+        Err(log.or(table).unwrap_or_else(|| {
             let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
             let what = if self.start().starts_with(b"<") {
                 "XML other than JMeter results"
@@ -459,7 +553,8 @@ impl<'a> Head<'a> {
 
     fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, DetectError> {
         let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
-        let layout = Layout::new(shape, choice, self.mapping, self.whole_lines());
+        let layout = Layout::new(shape, choice, self.options, self.whole_lines())
+            .map_err(|why| DetectError::new(&format!("{}, but {why}", self.origin.name_in_errors(name))))?;
         self.tried(Plan {
             steps: self.steps.clone(),
             layout,
@@ -475,12 +570,16 @@ impl<'a> Head<'a> {
         let records = plan.records(self.whole_lines(), true).lines;
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
-        plan.has_event = start.is_some_and(|start| plan.layout.encode(start).events > 0);
+        // A record that is left out shows the format as well as an event does.
+        let has_event =
+            |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| encoded.events > 0 || !left_out.is_empty();
+        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
         if plan.has_event {
             return Ok(plan);
         }
-        let encoded = plan.layout.encode(&records);
-        plan.has_event = encoded.events > 0;
+        let counted = plan.layout.encode_counting(&records);
+        plan.has_event = has_event(&counted);
+        let (encoded, _) = counted;
         let Some(&(line, reason)) = encoded.rejections.listed.first().filter(|_| !plan.has_event) else {
             return Ok(plan);
         };

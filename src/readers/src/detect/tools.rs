@@ -1,6 +1,10 @@
-//! The fields of the programs whose results are known by their names.
+//! The fields of the programs whose results are known by their names, and the names that other programs commonly use.
 
 use crate::mapping::Unit;
+use crate::optional::OptionalField::{
+    self, Cluster, Error, Exception, Failures, Message, Method, OtherApp, Request, Route, Samples, Status, Success,
+    Weight,
+};
 
 /// What one program calls the parts of an event.
 #[derive(Debug, Clone, Copy)]
@@ -8,13 +12,33 @@ pub struct Tool<'a> {
     pub name: &'static str,
     /// Fields that it has besides the time and the response time.
     pub signs: &'a [&'a str],
-    /// The first of these that is there. If none is, and for an empty name of the time, the field is looked for as in any input.
+    /// The first of these that is there. If none is, and for an empty name of the time or the value, the field is looked for as in any
+    /// input.
     pub app: &'a [&'a str],
     pub time: &'a str,
     pub value: &'a str,
     pub unit: Option<Unit>,
+    pub numbers: Numbers,
     /// A field, and those of its values that make a record a request.
     pub only: Option<(&'a str, &'static [&'static str])>,
+    /// Its optional fields, where they have other names or meanings than the common ones.
+    pub optional: &'a [(OptionalField, &'a str)],
+    /// Whether it measures at the client. Status 0 then means that no response came, and status 101 is a handshake.
+    pub is_load_test: bool,
+    /// Whether it logs other messages among its requests. They have no response time.
+    pub has_messages: bool,
+    /// The unit of its times, if they count from the start of the run.
+    pub offset_unit: Option<Unit>,
+}
+
+/// How a tool writes response times. Other programs use the same field names with other units, and differ in this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Numbers {
+    Any,
+    /// With a fraction, the input is not from this tool.
+    Whole,
+    /// If no value has a fraction, the unit is unknown.
+    Fractions,
 }
 
 const K6_METRICS: &[&str] = &["http_req_duration", "grpc_req_duration"];
@@ -30,32 +54,105 @@ pub const fn tool<'a>(
     [time, value]: [&'a str; 2],
     unit: Option<Unit>,
 ) -> Tool<'a> {
-    Tool { name, signs, app, time, value, unit, only: None }
+    Tool {
+        name,
+        signs,
+        app,
+        time,
+        value,
+        unit,
+        numbers: Numbers::Any,
+        only: None,
+        optional: &[],
+        is_load_test: false,
+        has_messages: false,
+        offset_unit: None,
+    }
 }
+
+impl<'a> Tool<'a> {
+    const fn with(self, optional: &'a [(OptionalField, &'a str)]) -> Tool<'a> {
+        Tool { optional, ..self }
+    }
+
+    const fn load_test(self, optional: &'a [(OptionalField, &'a str)]) -> Tool<'a> {
+        Tool { optional, is_load_test: true, ..self }
+    }
+
+    const fn only(self, field: &'a str, kinds: &'static [&'static str]) -> Tool<'a> {
+        Tool { only: Some((field, kinds)), ..self }
+    }
+
+    const fn among_messages(self) -> Tool<'a> {
+        Tool { has_messages: true, ..self }
+    }
+
+    const fn writing(self, numbers: Numbers) -> Tool<'a> {
+        Tool { numbers, ..self }
+    }
+}
+
+const fn nginx(signs: &'static [&'static str], time: &'static str) -> Tool<'static> {
+    tool("an nginx log", signs, &[], [time, "request_time"], SECONDS).writing(Numbers::Fractions)
+}
+
+const SERILOG: &str = "a Serilog log";
+const LOCUST: &[(OptionalField, &str)] = &[(Route, "name"), (Method, "request_type"), (Exception, "exception")];
+const INSIGHTS: &[(OptionalField, &str)] = &[(Request, "name"), (Weight, "itemCount")];
+const W3C_APPS: &[&str] = &["s-sitename", "cs-host", "cs-uri-stem", "cs-uri"];
+const W3C: &[(OptionalField, &str)] = &[(Request, "cs-uri-stem")];
+const ECS: &[(OptionalField, &str)] = &[(Success, "event.outcome")];
 
 /// The first that fits is taken.
 pub const TOOLS: &[Tool<'static>] = &[
-    tool("JMeter", &[], &["label"], ["timeStamp", "elapsed"], MS),
-    tool("JMeter", &["lb"], &["lb"], ["ts", "t"], MS),
+    tool("JMeter", &[], &["label"], ["timeStamp", "elapsed"], MS).load_test(&[
+        (Message, "responseMessage"),
+        (Request, "URL"),
+        (Samples, "SampleCount"),
+        (Failures, "ErrorCount"),
+    ]),
+    tool("JMeter", &["lb"], &["lb"], ["ts", "t"], MS).load_test(&[
+        (Status, "rc"),
+        (Success, "s"),
+        (Message, "rm"),
+        (Request, "url"),
+        (Samples, "sc"),
+        (Failures, "ec"),
+    ]),
+    tool("k6", &["metric_name"], &["name", "url"], ["timestamp", "metric_value"], MS)
+        .only("metric_name", K6_METRICS)
+        .load_test(&[(Route, "name"), (Success, "expected_response")]),
+    tool("k6", &["metric", "type"], &["data.tags.name", "data.tags.url"], ["data.time", "data.value"], MS)
+        .only("metric", K6_METRICS)
+        .load_test(&[
+            (Route, "data.tags.name"),
+            (Method, "data.tags.method"),
+            (Status, "data.tags.status"),
+            (Error, "data.tags.error"),
+            (Success, "data.tags.expected_response"),
+        ]),
+    tool("Locust", &["request_type", "response_length"], &["name"], ["timestamp", "response_time_ms"], MS)
+        .load_test(LOCUST),
+    tool("Locust", &["request_type", "response_length"], &["name"], ["", "response_time"], MS).load_test(LOCUST),
+    tool("Gatling", &["request", "group"], &["request"], ["start", "elapsed_ms"], MS)
+        .load_test(&[(Route, "path"), (Success, "status")]),
     Tool {
-        only: Some(("metric_name", K6_METRICS)),
-        ..tool("k6", &["metric_name"], &["name", "url"], ["timestamp", "metric_value"], MS)
+        offset_unit: SECONDS,
+        ..tool("hey", &["DNS+dialup"], &[], ["offset", "response-time"], SECONDS).load_test(&[])
     },
-    Tool {
-        only: Some(("metric", K6_METRICS)),
-        ..tool("k6", &["metric", "type"], &["data.tags.name", "data.tags.url"], ["data.time", "data.value"], MS)
-    },
-    tool("Locust", &["request_type", "response_length"], &["name"], ["timestamp", "response_time_ms"], MS),
-    tool("Locust", &["request_type", "response_length"], &["name"], ["", "response_time"], MS),
-    tool("Gatling", &["request", "group"], &["request"], ["start", "elapsed_ms"], MS),
-    tool("OTLP spans", &[], &["service.name"], ["startTimeUnixNano", "duration_ns"], NS),
-    tool("a Traefik log", &[], &["ServiceName", "RouterName", "RequestHost"], ["StartUTC", "Duration"], NS),
-    tool("an Envoy log", &["response_flags"], &["authority", "upstream_cluster"], ["start_time", "duration"], MS),
-    tool("a Caddy log", &["request.host", "logger"], &["request.host"], ["ts", "duration"], SECONDS),
-    tool("an nginx log", &["remote_addr"], &[], ["", "request_time"], SECONDS),
-    tool("an nginx log", &["upstream_response_time"], &[], ["", "request_time"], SECONDS),
-    tool("an nginx log", &["time_local"], &[], ["time_local", "request_time"], SECONDS),
-    tool("an nginx log", &["time_iso8601"], &[], ["time_iso8601", "request_time"], SECONDS),
+    tool("Vegeta", &["attack", "seq"], &[], ["timestamp", "latency"], NS)
+        .load_test(&[(Status, "code"), (Request, "url")]),
+    tool("a Traefik log", &[], &["ServiceName", "RouterName", "RequestHost"], ["StartUTC", "Duration"], NS)
+        .with(&[(Status, "DownstreamStatus"), (OtherApp, "RequestHost")]),
+    tool("an Envoy log", &["response_flags"], &["authority", "upstream_cluster"], ["start_time", "duration"], MS)
+        .with(&[(Cluster, "upstream_cluster")]),
+    tool("a Caddy log", &["request.host", "logger"], &["request.host"], ["ts", "duration"], SECONDS)
+        .among_messages()
+        .writing(Numbers::Fractions),
+    nginx(&["remote_addr"], ""),
+    nginx(&["upstream_response_time"], ""),
+    nginx(&["time_local"], "time_local"),
+    nginx(&["time_iso8601"], "time_iso8601"),
     tool(
         "a Google Cloud log",
         &[],
@@ -64,8 +161,87 @@ pub const TOOLS: &[Tool<'static>] = &[
         SECONDS,
     ),
     tool("a CloudFront log", &["x-edge-location"], &["x-host-header", "cs(Host)"], ["", "time-taken"], SECONDS),
-    tool("an IIS log", &["s-ip"], &["s-sitename", "cs-host", "cs-uri-stem"], ["", "time-taken"], MS),
+    tool(IIS, &["s-ip"], W3C_APPS, ["", "time-taken"], MS).writing(Numbers::Whole).with(W3C),
+    tool("a W3C log", &["cs-uri-stem"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions).with(W3C),
+    tool("a W3C log", &["cs-uri"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions),
+    tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", "EdgeTimeToFirstByteMs"], MS),
+    tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", "OriginResponseDurationMs"], MS),
+    tool("Application Insights", &["itemCount", "resultCode"], &[], ["", "duration"], MS).with(INSIGHTS),
+    tool("Application Insights", &["itemCount", "name", "success"], &[], ["", ""], None).with(INSIGHTS),
+    tool("Application Insights", &["ItemCount", "ResultCode"], &[], ["TimeGenerated", "DurationMs"], MS)
+        .with(&[(Request, "Name"), (Weight, "ItemCount")]),
+    tool("an ECS log", &["ecs.version"], &[], ["@timestamp", "event.duration"], NS).writing(Numbers::Whole).with(ECS),
+    tool("a pino-http log", &["req.method", "res.statusCode"], &[], ["", "responseTime"], MS).among_messages(),
+    tool(SERILOG, &["Properties.RequestPath", "Properties.StatusCode"], &[], ["Timestamp", "Properties.Elapsed"], MS)
+        .among_messages(),
+    tool(SERILOG, &["RequestPath", "StatusCode"], &[], ["@t", "Elapsed"], MS).among_messages(),
+    tool("a Heroku router log", &["dyno", "connect"], &["host"], ["", "service"], None).with(&[(Error, "code")]),
 ];
+
+/// The name of the one tool that writes W3C logs in milliseconds.
+pub const IIS: &str = "an IIS log";
+
+/// Names of a field with a path, a URL or a request line, in lower case and without separators, the likeliest first.
+pub const ROUTE_NAMES: &[&str] = &[
+    "route",
+    "httproute",
+    "requestpath",
+    "requesturi",
+    "requesturl",
+    "urlpath",
+    "urloriginal",
+    "urlfull",
+    "httppath",
+    "httptarget",
+    "httpurl",
+    "requrl",
+    "reqpath",
+    "csuristem",
+    "csuri",
+    "clientrequestpath",
+    "clientrequesturi",
+    "httprequestrequesturl",
+    "request",
+    "requestline",
+    "req",
+    "uri",
+    "url",
+    "endpoint",
+    "path",
+];
+
+/// The same for the method.
+pub const METHOD_NAMES: &[&str] = &[
+    "method",
+    "httpmethod",
+    "requestmethod",
+    "httprequestmethod",
+    "reqmethod",
+    "csmethod",
+    "clientrequestmethod",
+    "httprequestrequestmethod",
+    "verb",
+];
+
+/// The same for the status.
+pub const STATUS_NAMES: &[&str] = &[
+    "status",
+    "statuscode",
+    "httpstatus",
+    "httpstatuscode",
+    "responsecode",
+    "responsestatus",
+    "responsestatuscode",
+    "httpresponsestatuscode",
+    "resstatuscode",
+    "resultcode",
+    "scstatus",
+    "edgeresponsestatus",
+    "httprequeststatus",
+];
+
+/// The same for the number of requests that a record may stand for.
+pub const WEIGHT_NAMES: &[&str] = &["samplerate", "sampleinterval", "samplecount", "itemcount", "count"];
 
 /// Names of an app's field, in lower case and without separators, the likeliest first.
 pub const APP_NAMES: &[&str] = &[

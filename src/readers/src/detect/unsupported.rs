@@ -71,6 +71,16 @@ pub fn by_magic(head: &[u8]) -> Option<&'static str> {
     }
 }
 
+/// What a JSON text is if it is a report with times and averages, which would pass for requests.
+pub fn by_first_key(json: &[u8]) -> Option<&'static str> {
+    let start = json[..json.len().min(4096)].strip_prefix(b"{")?.trim_ascii_start();
+    let has = |key: &str| memmem::find(start, key.as_bytes()).is_some();
+    let is_artillery = (start.starts_with(b"\"aggregate\"") || start.starts_with(b"\"intermediate\""))
+        && (has("\"counters\"") || has("\"scenariosCreated\""));
+    is_artillery
+        .then_some("an Artillery report, which has no individual requests; send the service's access log instead")
+}
+
 /// What a text is that no reader takes, if that is known.
 pub fn by_words(text: &[u8]) -> Option<&'static str> {
     let start = &text[..text.len().min(4096)];

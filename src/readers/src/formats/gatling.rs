@@ -1,18 +1,54 @@
 //! Gatling's `simulation.log`: lines with tabs, or the binary records of its newer versions.
 
 use crate::Reason;
-use crate::cells::record::Cell;
+use crate::cells::record::{Cell, Cells};
 use crate::cells::rules::{Detail, RowError};
-use crate::detect::columns::Column;
+use crate::detect::columns::{Choice, Column};
 use crate::ndjson::LINE_BYTES_MAX;
+use crate::optional::{Optional, OptionalField};
 use crate::stages::encoding::text;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid, put_json_string};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
 use std::borrow::Cow;
 use std::io;
 
-const FIELDS: [&str; 5] = ["request", "group", "start", "elapsed_ms", "status"];
+pub const NAME: &str = "Gatling";
+
+/// Stands after each group in the field `path`, which names a request as Gatling's report does.
+pub const GROUP_SEPARATOR: &str = " / ";
+
+/// The end of a WebSocket or SSE message that no check has waited for. Such a message has no response time.
+const NO_END: i64 = i64::MIN;
+
+const FIELDS: [&str; 6] = ["request", "group", "start", "elapsed_ms", "status", "path"];
 const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", b"ASSERTION\t"];
+
+/// The fields that are read from a log of lines.
+#[derive(Debug, Clone)]
+pub struct Lines {
+    columns: [Option<usize>; 5],
+    optional: Vec<(OptionalField, usize)>,
+}
+
+impl Lines {
+    pub fn new(choice: &Choice) -> Lines {
+        Lines { columns: choice.columns, optional: choice.optional.clone() }
+    }
+
+    /// The cells of a line; `None` for a record that is no request. Sets its `optional` fields.
+    pub fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
+        let Some(fields) = fields(line, detail)? else { return Ok(None) };
+        for (field, column) in &self.optional {
+            optional.set_cell(*field, fields[*column].clone());
+        }
+        Ok(Some(self.columns.map(|column| column.map(|column| fields[column].clone()).unwrap_or_default())))
+    }
+}
 
 /// The fields of a log of lines; `None` if none of these lines is a request of Gatling.
 pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
@@ -22,7 +58,7 @@ pub fn columns<'a>(mut lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Colu
 }
 
 /// The [`FIELDS`] of a line; `None` for a record that is no request.
-pub fn fields(line: &[u8], detail: Detail) -> Result<Option<[Cell<'_>; 5]>, RowError> {
+fn fields(line: &[u8], detail: Detail) -> Result<Option<[Cell<'_>; 6]>, RowError> {
     if OTHER_RECORDS.iter().any(|start| line.starts_with(start)) {
         return Ok(None);
     }
@@ -31,12 +67,27 @@ pub fn fields(line: &[u8], detail: Detail) -> Result<Option<[Cell<'_>; 5]>, RowE
     let number = |digits: &[u8]| std::str::from_utf8(digits).ok()?.parse::<i64>().ok();
     let request = parts.windows(5).skip(1).find_map(|parts| {
         let &[group, name, start, end, status @ (b"OK" | b"KO")] = parts else { return None };
+        if number(end)? == NO_END {
+            return Some(None);
+        }
         let elapsed = Cow::Owned(number(end)?.checked_sub(number(start)?)?.to_string().into_bytes());
-        Some([Cow::Borrowed(name), Cow::Borrowed(group), Cow::Borrowed(start), elapsed, Cow::Borrowed(status)])
+        let path = match group {
+            [] => Cow::Borrowed(name),
+            _ => Cow::Owned(
+                [text(group).replace(',', GROUP_SEPARATOR).as_bytes(), name].join(GROUP_SEPARATOR.as_bytes()),
+            ),
+        };
+        Some(Some([
+            Cow::Borrowed(name),
+            Cow::Borrowed(group),
+            Cow::Borrowed(start),
+            elapsed,
+            Cow::Borrowed(status),
+            path,
+        ]))
     });
-    let request = request.filter(|_| parts[0] == b"REQUEST");
     request
-        .map(Some)
+        .filter(|_| parts[0] == b"REQUEST")
         .ok_or_else(|| detail.error(Reason::InvalidRow, || "the line is not a complete Gatling record".to_owned()))
 }
 
@@ -104,7 +155,7 @@ impl Records {
             // A user: scenario, whether it starts, time.
             2 => bytes.take(9).map(drop),
             // A group: start, end, sum of its response times, status.
-            3 => self.group(bytes).and_then(|_| bytes.take(13).map(drop)),
+            3 => self.groups(bytes).and_then(|_| bytes.take(13).map(drop)),
             // An error: message, time.
             4 => self.text(bytes).and_then(|_| bytes.take(4).map(drop)),
             _ => Err(Stop::Damaged),
@@ -127,22 +178,40 @@ impl Records {
     }
 
     fn request(&mut self, bytes: &mut Bytes<'_>, out: &mut Vec<u8>) -> Result<(), Stop> {
-        let (group, name) = (self.group(bytes)?, self.text(bytes)?);
+        let (groups, name) = (self.groups(bytes)?, self.text(bytes)?);
         let (start, end) = (i64::from(bytes.number()?), i64::from(bytes.number()?));
         let status = if bytes.take(1)?[0] == 0 { "KO" } else { "OK" };
         let _message = self.text(bytes)?;
+        // Gatling subtracts the start of the run, and keeps the low 32 bits.
+        if end == i64::from(NO_END.wrapping_sub(self.start_ms) as i32) {
+            return Ok(());
+        }
         out.extend_from_slice(b"{\"request\":");
         put_json_string(out, &self.texts[name]);
         out.extend_from_slice(b",\"group\":");
-        put_json_string(out, group.map_or("", |group| &self.texts[group]));
+        put_json_string(out, groups.last().map_or("", |group| &self.texts[*group]));
+        out.extend_from_slice(b",\"path\":");
+        put_json_string(out, &self.path(&groups, name));
         let (time, elapsed) = (self.start_ms.saturating_add(start), end - start);
         out.extend(format!(",\"start\":{time},\"elapsed_ms\":{elapsed},\"status\":\"{status}\"}}\n").bytes());
         Ok(())
     }
 
-    /// The innermost group.
-    fn group(&mut self, bytes: &mut Bytes<'_>) -> Result<Option<usize>, Stop> {
-        (0..bytes.count()?).try_fold(None, |_, _| self.text(bytes).map(Some))
+    /// The name of a request after those of its groups. Groups that would not fit into an app name are dropped.
+    fn path(&self, groups: &[usize], name: usize) -> String {
+        let mut path = self.texts[name].clone();
+        for group in groups.iter().rev().map(|group| self.texts[*group].as_str()) {
+            if group.len() + GROUP_SEPARATOR.len() + path.len() > APP_ID_BYTES_MAX {
+                break;
+            }
+            path = [group, path.as_str()].join(GROUP_SEPARATOR);
+        }
+        path
+    }
+
+    /// The groups of a record, from the outermost one on.
+    fn groups(&mut self, bytes: &mut Bytes<'_>) -> Result<Vec<usize>, Stop> {
+        (0..bytes.count()?).map(|_| self.text(bytes)).collect()
     }
 
     /// The place of a text in `texts`.

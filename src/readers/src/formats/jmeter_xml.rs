@@ -1,6 +1,6 @@
-//! Makes a line of JSON of each sample in JMeter's XML, with its attributes as fields.
+//! Makes a line of JSON of each sample in JMeter's XML, with its attributes and its `url` as fields.
 //!
-//! Only tags are looked at: the text between them holds responses, which may be large and need not be valid.
+//! Only tags and URLs are looked at: the text between them holds responses, which may be large and need not be valid.
 
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::stages::encoding::text;
@@ -13,6 +13,9 @@ use std::io;
 /// Samples within samples: transactions, redirects, embedded resources.
 const DEPTH_MAX: usize = 100;
 
+/// A longer URL is ignored.
+const URL_BYTES_MAX: usize = 8192;
+
 /// Whether XML is that of JMeter's results.
 pub fn is_results(text: &[u8]) -> bool {
     memmem::find(&text[..text.len().min(4096)], b"<testResults").is_some()
@@ -23,12 +26,24 @@ pub fn is_results(text: &[u8]) -> bool {
 pub struct Samples {
     /// The labels of the samples that are open.
     open: Vec<String>,
+    /// The line of the last sample, while its URL may still follow.
+    held: Vec<u8>,
     /// What ends the comment or the section of character data that the input is in.
     skipped_until: Option<&'static [u8]>,
 }
 
 impl Stage for Samples {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let used = self.tags(input, is_end, out);
+        if is_end || used.is_err() {
+            out.append(&mut self.held);
+        }
+        used
+    }
+}
+
+impl Samples {
+    fn tags(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
         let mut rest = input;
         loop {
             if let Some(end) = self.skipped_until {
@@ -42,6 +57,13 @@ impl Stage for Samples {
                 (rest, self.skipped_until) = (&rest[start.len()..], Some(end));
                 continue;
             }
+            if let Some(url) = rest.strip_prefix(b"<java.net.URL>") {
+                match memchr::memchr(b'<', &url[..url.len().min(URL_BYTES_MAX)]) {
+                    Some(end) => self.add_url(&text(&url[..end]), out),
+                    None if !is_end && url.len() < URL_BYTES_MAX => return Ok(input.len() - rest.len()),
+                    None => {}
+                }
+            }
             match end_of_tag(rest) {
                 Some(end) if end <= LINE_BYTES_MAX => {
                     self.tag(&text(&rest[1..end]), out)?;
@@ -50,7 +72,7 @@ impl Stage for Samples {
                 None if rest.len() <= LINE_BYTES_MAX => {
                     if is_end {
                         // A line that is refused, and says that the input ends in the middle of a value.
-                        out.extend_from_slice(b"{\n");
+                        self.held.extend_from_slice(b"{\n");
                     }
                     return Ok(input.len() - rest.len());
                 }
@@ -73,17 +95,32 @@ fn end_of_tag(tag: &[u8]) -> Option<usize> {
 }
 
 impl Samples {
+    fn add_url(&mut self, url: &str, out: &mut Vec<u8>) {
+        if let Some(fields) = self.held.strip_suffix(b"\"}\n") {
+            out.extend_from_slice(fields);
+            out.extend_from_slice(b"\",\"url\":");
+            put_json_string(out, url);
+            out.extend_from_slice(b"}\n");
+            self.held.clear();
+        }
+    }
+
     /// `tag`: what stands between `<` and `>`.
     fn tag(&mut self, tag: &str, out: &mut Vec<u8>) -> io::Result<()> {
         let (tag, is_closed) = tag.strip_suffix('/').map_or((tag, false), |tag| (tag, true));
         let name = tag.split(|letter: char| letter.is_ascii_whitespace()).next().unwrap_or_default();
         match name {
-            "/httpSample" | "/sample" => drop(self.open.pop()),
+            "/httpSample" | "/sample" => {
+                out.append(&mut self.held);
+                self.open.pop();
+            }
             "httpSample" | "sample" => {
+                out.append(&mut self.held);
                 let (line, label) = line_of(tag, name.len()).unwrap_or_else(|| (broken(tag), String::new()));
                 // A part with the label of its whole would count the same request again.
                 if self.open.last() != Some(&label) {
-                    out.extend(line);
+                    let target = if is_closed { &mut *out } else { &mut self.held };
+                    target.extend(line);
                 }
                 self.open.extend((!is_closed).then_some(label));
             }

@@ -1,8 +1,10 @@
 //! The supported file formats. Each one finds the cells of an event in a record.
 
-pub mod access_log;
+pub mod documents;
 pub mod gatling;
 pub mod jmeter_xml;
+pub mod logs;
 pub mod objects;
-pub mod otlp;
+pub mod separators;
 pub mod table;
+pub mod wrappers;

@@ -3,14 +3,17 @@
 //! Rows are split here, and not by a library for CSV: those take a stray quote for the start of a cell of many lines, which swallows the
 //! rows after it without a word, and cannot say where a file may be cut so that its parts are read in parallel.
 
+use super::separators;
 use crate::Reason;
 use crate::cells::record::{Cell, Cells, TIME, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
+use crate::detect::tools::{IIS, Tool};
 use crate::mapping::Mapping;
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::{Optional, OptionalField};
+use crate::options::Options;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use std::borrow::Cow;
@@ -30,11 +33,37 @@ const SAMPLED_ROWS: usize = 10;
 /// What begins the header of a log in the W3C's extended format, as of IIS and CloudFront.
 const W3C_HEADER: &[u8] = b"#Fields:";
 
-/// The columns that JMeter writes first, also when it is told to write no header.
-const JMETER_COLUMNS: [&str; 3] = ["timeStamp", "elapsed", "label"];
+/// The columns that JMeter writes by default, also when it is told to write no header.
+const JMETER_COLUMNS: [&str; 17] = [
+    "timeStamp",
+    "elapsed",
+    "label",
+    "responseCode",
+    "responseMessage",
+    "threadName",
+    "dataType",
+    "success",
+    "failureMessage",
+    "bytes",
+    "sentBytes",
+    "grpThreads",
+    "allThreads",
+    "URL",
+    "Latency",
+    "IdleTime",
+    "Connect",
+];
 
-/// The number of [`Cells`]. The places of the optional fields follow theirs.
-const CELLS: usize = 5;
+/// How many of these all versions write. The others are known only in a row that has all of them.
+const JMETER_COLUMNS_MIN: usize = 8;
+
+/// What a column is read for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Role {
+    /// A bit for each of the [`Cells`] that it fills.
+    cells: u8,
+    optional: Option<OptionalField>,
+}
 
 /// The form of a table.
 #[derive(Debug, Clone)]
@@ -46,8 +75,8 @@ pub struct Table {
     pub top: Vec<Vec<u8>>,
     pub is_w3c: bool,
     names: Vec<String>,
-    /// For each column up to the last one that is used, the places of the cells that it fills, a bit for each.
-    places: Vec<u16>,
+    /// For each column up to the last one that is used.
+    roles: Vec<Role>,
     /// `top` without trailing whitespace, and `names`, as sets. Bad rows are looked up in both, at a cost that must not grow with the
     /// header.
     top_set: BTreeSet<Vec<u8>>,
@@ -59,13 +88,14 @@ pub struct Table {
 pub struct Unclosed;
 
 /// Calls `each` with the number and the text of every cell. Returns how many there are.
-#[inline]
+///
+/// This defines how a row is read. [`separators::split`] is faster, and leaves unusual rows to it.
 pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell<'a>)) -> Result<usize, Unclosed> {
     let (mut rest, mut number) = (line, 0);
     loop {
         let in_quotes = if matches!(rest, [b'"' | b' ', ..]) { quoted(rest, separator)? } else { None };
         let (cell, end) = in_quotes.unwrap_or_else(|| {
-            let end = plain_length(rest, separator);
+            let end = memchr::memchr(separator, rest).unwrap_or(rest.len());
             (Cow::Borrowed(rest[..end].trim_ascii()), end)
         });
         each(number, cell);
@@ -75,23 +105,6 @@ pub fn split<'a>(line: &'a [u8], separator: u8, mut each: impl FnMut(usize, Cell
             None => return Ok(number),
         }
     }
-}
-
-/// The bytes before the first separator, eight at a time: cells are too short for a call of `memchr` to pay.
-#[inline]
-fn plain_length(text: &[u8], separator: u8) -> usize {
-    const ONES: u64 = u64::from_le_bytes([0x01; 8]);
-    const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
-    let (words, rest) = text.as_chunks::<8>();
-    for (number, word) in words.iter().enumerate() {
-        let zeros = u64::from_le_bytes(*word) ^ (ONES * u64::from(separator));
-        // The lowest mark is always a true one.
-        let marks = zeros.wrapping_sub(ONES) & !zeros & HIGHS;
-        if marks != 0 {
-            return 8 * number + (marks.trailing_zeros() / 8) as usize;
-        }
-    }
-    8 * words.len() + rest.iter().take_while(|byte| **byte != separator).count()
 }
 
 /// The cell at the start of `text` and its end, if it is in quotes. `"Search" page` is not: its quotes are text.
@@ -125,7 +138,7 @@ impl Table {
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Option<Cells<'a>>, RowError> {
-        match self.plain_cells(line, optional) {
+        match self.quick_cells(line, optional) {
             Some([app, time, clock, value, kind]) => {
                 Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
             }
@@ -133,25 +146,34 @@ impl Table {
         }
     }
 
-    /// The cells of a row of the table's width that has a time and no cell in quotes. `None` leaves a row to [`Table::any_cells`].
+    /// The cells of a row of the table's width that has a time. `None` leaves a row to [`Table::any_cells`].
     #[inline]
-    fn plain_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; 5]> {
-        let (mut cells, mut rest) = ([&line[..0]; 5], Some(line));
-        for column in 0..self.width {
-            let text = rest.filter(|text| !matches!(text, [b'"' | b' ', ..]))?;
-            let end = plain_length(text, self.separator);
-            let mut places = self.places.get(column).copied().unwrap_or(0);
-            while places != 0 {
-                let cell = text[..end].trim_ascii();
-                match places.trailing_zeros() as usize {
-                    place @ ..CELLS => cells[place] = cell,
-                    place => optional.set_cell(OptionalField::ALL[place - CELLS], Cow::Borrowed(cell)),
+    fn quick_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; 5]> {
+        let mut cells = [&line[..0]; 5];
+        let mut is_escaped = false;
+        let roles = &self.roles[..];
+        let count = separators::split(line, self.separator, roles.len(), |column, cell| {
+            let role = roles[column];
+            if role == Role::default() {
+                return;
+            }
+            let cell = match cell {
+                [b'"', inner @ .., b'"'] => {
+                    is_escaped |= inner.contains(&b'"');
+                    inner
                 }
+                plain => plain.trim_ascii(),
+            };
+            let mut places = role.cells;
+            while places != 0 {
+                cells[places.trailing_zeros() as usize] = cell;
                 places &= places - 1;
             }
-            rest = text.get(end + 1..);
-        }
-        (rest.is_none() && !cells[TIME].is_empty()).then_some(cells)
+            if let Some(field) = role.optional {
+                optional.set_cell(field, Cow::Borrowed(cell));
+            }
+        })?;
+        (count == self.width && !is_escaped && !cells[TIME].is_empty()).then_some(cells)
     }
 
     #[inline(never)]
@@ -161,20 +183,30 @@ impl Table {
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Option<Cells<'a>>, RowError> {
+        *optional = Optional::default();
+        // IIS does not quote, so a client may put a quote anywhere. Tomcat quotes cells that have spaces.
+        let is_unquoted = self.is_w3c && split(line, self.separator, |_, _| {}) != Ok(self.width);
         let (mut cells, mut filled) = (Cells::default(), 0);
-        let count = split(line, self.separator, |column, cell| {
+        let mut each = |column: usize, cell: Cell<'a>| {
             if !cell.is_empty() {
                 filled = column + 1;
             }
-            let mut places = self.places.get(column).copied().unwrap_or(0);
-            while places != 0 {
-                match places.trailing_zeros() as usize {
-                    place @ ..CELLS => cells[place] = cell.clone(),
-                    place => optional.set_cell(OptionalField::ALL[place - CELLS], cell.clone()),
-                }
-                places &= places - 1;
+            let role = self.roles.get(column).copied().unwrap_or_default();
+            for place in (0..cells.len()).filter(|place| role.cells & (1 << place) != 0) {
+                cells[place] = cell.clone();
             }
-        });
+            if let Some(field) = role.optional {
+                optional.set_cell(field, cell);
+            }
+        };
+        let count = if is_unquoted {
+            Ok(line.split(|byte| *byte == self.separator).fold(0, |column, cell| {
+                each(column, Cow::Borrowed(cell.trim_ascii()));
+                column + 1
+            }))
+        } else {
+            split(line, self.separator, each)
+        };
         match count {
             Ok(_) if filled == 0 => Ok(None),
             Ok(count) if count >= self.width && filled <= self.width => Ok(Some(cells)),
@@ -247,29 +279,29 @@ impl Table {
 
     /// Whether events are made of this column.
     pub fn uses(&self, column: usize) -> bool {
-        self.places.get(column).is_some_and(|places| *places != 0)
+        self.roles.get(column).is_some_and(|role| *role != Role::default())
     }
 
-    /// Whether this column has an optional field.
+    /// Whether this column has an optional field, and nothing that an event needs.
     pub fn is_optional(&self, column: usize) -> bool {
-        self.places.get(column).is_some_and(|places| places >> CELLS != 0)
+        self.roles.get(column).is_some_and(|role| role.cells == 0 && role.optional.is_some())
     }
 
     /// Reads weights from the column with this name, or with this number from 1, if there is one.
     pub fn use_weights(&mut self, name: &str) {
         let by_name = self.names.iter().rposition(|known| known == name);
         let by_number = || name.parse::<usize>().ok()?.checked_sub(1).filter(|column| *column < self.width);
-        if let Some(column) = by_name.or_else(by_number) {
-            self.use_optional(column, OptionalField::Weight);
+        if let Some(column) = by_name.or_else(by_number).filter(|column| !self.uses(*column)) {
+            for role in &mut self.roles {
+                role.optional.take_if(|field| *field == OptionalField::Weight);
+            }
+            self.role(column).optional = Some(OptionalField::Weight);
         }
     }
 
-    /// Reads an optional field from a column, unless the column has another meaning: a column that is the app is not also the route.
-    fn use_optional(&mut self, column: usize, field: OptionalField) {
-        if !self.uses(column) {
-            self.places.resize(self.places.len().max(column + 1), 0);
-            self.places[column] = 1 << (CELLS + field as usize);
-        }
+    fn role(&mut self, column: usize) -> &mut Role {
+        self.roles.resize(self.roles.len().max(column + 1), Role::default());
+        &mut self.roles[column]
     }
 
     /// What people call it.
@@ -293,29 +325,26 @@ struct Candidate {
 }
 
 /// What the lines are as a table. `None` if they are none; an error, with the table's name, if its columns are not clear.
-pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Choice), AmbiguousColumns>> {
+pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Choice), AmbiguousColumns>> {
+    let mapping = &options.mapping;
     let mut best: Option<((usize, usize), &'static str, String)> = None;
     let places = (0..lines.len().min(HEADER_LINES_MAX)).flat_map(|line| SEPARATORS.map(|separator| (line, separator)));
     for Candidate { mut table, columns, rows } in
         places.filter_map(|(line, separator)| candidate(lines, line, separator, mapping))
     {
         let is_data = columns.iter().any(|column| looks_like_time(&column.name));
-        let why = match choose(&columns, tool_of(&columns), mapping) {
+        let why = match choose(&columns, writer_of(&columns, lines).as_ref(), options) {
             _ if is_data => {
                 let [app, time, value] = [("app", "1"), ("time", "2"), ("value", "3")]
                     .map(|(flag, number)| mapping.voice.option(flag, number));
                 format!("it has no header; select the columns by number, for example {app} {time} {value}")
             }
             Ok(choice) => {
-                table.places = vec![0; choice.columns.iter().flatten().max().map_or(0, |last| last + 1)];
                 for (place, column) in choice.columns.iter().enumerate() {
-                    column.iter().for_each(|column| table.places[*column] |= 1 << place);
+                    column.iter().for_each(|column| table.role(*column).cells |= 1 << place);
                 }
-                // Cells are read from left to right, so of columns with the same name the last one counts.
-                for (number, column) in columns.iter().enumerate() {
-                    if let Some(field) = OptionalField::named(column.name.as_bytes(), None) {
-                        table.use_optional(number, field);
-                    }
+                for (field, column) in &choice.optional {
+                    table.role(*column).optional = Some(*field);
                 }
                 if table.has_row_above() {
                     let header = shown(&text(table.top.last()?));
@@ -344,6 +373,14 @@ pub fn recognise(lines: &[&[u8]], mapping: &Mapping) -> Option<Result<(Table, Ch
     best.map(|(_, name, why)| Err((name, why)))
 }
 
+/// The tool that has written a table. In a W3C log, `#Software` may show that whole numbers are not the milliseconds of IIS.
+fn writer_of(columns: &[Column], lines: &[&[u8]]) -> Option<Tool<'static>> {
+    let tool = *tool_of(columns)?;
+    let software = lines.iter().find_map(|line| line.strip_prefix(b"#Software:")).map(text);
+    let is_other = software.is_some_and(|software| !software.contains("Microsoft") && !software.contains("IIS"));
+    Some(if tool.name == IIS && is_other { Tool { name: "a W3C log", unit: None, ..tool } } else { tool })
+}
+
 fn cells_of(line: &[u8], separator: u8) -> Vec<String> {
     let mut cells = Vec::new();
     let count = split(line, separator, |column, cell| {
@@ -357,7 +394,8 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
     let w3c = line.strip_prefix(W3C_HEADER).map(<[u8]>::trim_ascii);
     let (mut names, separator) = match w3c {
         Some(names) => {
-            (cells_of(names, b' '), if lines.get(top).is_some_and(|row| row.contains(&b'\t')) { b'\t' } else { b' ' })
+            let row = lines[top..].iter().find(|line| !line.starts_with(b"#"));
+            (cells_of(names, b' '), if row.is_some_and(|row| row.contains(&b'\t')) { b'\t' } else { b' ' })
         }
         None => (cells_of(line, separator), separator),
     };
@@ -393,7 +431,7 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
         width: columns.len(),
         top,
         is_w3c: w3c.is_some(),
-        places: Vec::new(),
+        roles: Vec::new(),
         top_set: BTreeSet::new(),
         name_set: BTreeSet::new(),
     };
@@ -403,8 +441,52 @@ fn candidate(lines: &[&[u8]], number: usize, separator: u8, mapping: &Mapping) -
 /// Names for the columns of a table that begins with this row, if the user gives their numbers, or it is JMeter's.
 fn without_header(row: &[String], mapping: &Mapping) -> Option<Vec<String>> {
     let is_number = |text: &str| text.parse::<u64>().is_ok();
-    let is_jmeter = row.len() >= 8 && is_number(&row[1]) && ["true", "false"].contains(&row[7].to_lowercase().as_str());
-    let known = if is_jmeter { &JMETER_COLUMNS[..] } else { &[] };
+    let is_jmeter = row.len() >= JMETER_COLUMNS_MIN
+        && is_number(&row[1])
+        && ["true", "false"].contains(&row[7].to_lowercase().as_str());
+    let known = match row.len() {
+        _ if !is_jmeter => &JMETER_COLUMNS[..0],
+        17 => &JMETER_COLUMNS[..],
+        _ => &JMETER_COLUMNS[..JMETER_COLUMNS_MIN],
+    };
     let name = |column: usize| known.get(column).map_or(format!("column {}", column + 1), |name| (*name).to_owned());
     (is_jmeter || mapping.value.as_deref().is_some_and(is_number)).then(|| (0..row.len()).map(name).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// Plain, quoted and malformed cells, long enough to cross the blocks of the fast path at every place.
+    const CELL: &str = r#"[a1 ]{1,40}|"([a,; ]|""){0,40}"|"[a,]{0,70}"|[a1]{0,3}|[a" ]{0,3}"#;
+
+    proptest! {
+        #[test]
+        fn the_fast_path_reads_rows_like_the_reference(
+            row in prop::collection::vec(CELL, 3..9),
+            separator in prop::sample::select(vec![",", ";", " "]),
+            wanted in 0..10_usize,
+        ) {
+            let line = row.join(separator);
+            let (line, separator) = (line.as_bytes(), separator.as_bytes()[0]);
+            let (mut expected, mut found) = (Vec::new(), Vec::new());
+            let width = split(line, separator, |_, cell| expected.push(cell.into_owned()));
+            let count = separators::split(line, separator, wanted, |_, cell| {
+                found.push(match cell {
+                    [b'"', inner @ .., b'"'] => text(inner).replace("\"\"", "\"").into_bytes(),
+                    plain => plain.trim_ascii().to_vec(),
+                });
+            });
+            let is_quoted = |cell: &str| {
+                let inner = cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"'));
+                inner.is_some_and(|inner| !inner.replace("\"\"", "").contains('"'))
+            };
+            prop_assert!(count.is_some() || row.iter().any(|cell| cell.contains('"') && !is_quoted(cell)));
+            if let Some(count) = count {
+                expected.truncate(wanted);
+                prop_assert_eq!((Ok(count), found), (width, expected));
+            }
+        }
+    }
 }

@@ -12,7 +12,7 @@ const NANOSECONDS_MAX: u64 = ResponseTime::MAX.0;
 const DIGITS_MAX: i64 = 18;
 /// A millisecond has 10^6 nanoseconds.
 const EXPONENT_NANOSECONDS: i64 = 6;
-const POWERS: [u64; 20] = {
+pub(crate) const POWERS: [u64; 20] = {
     let mut powers = [1; 20];
     let mut i = 1;
     while i < powers.len() {
@@ -101,7 +101,7 @@ fn eight_digits(digits: u64) -> u64 {
 
 /// Appends the leading digits of `text` to `mantissa`, and returns the text after them. Wraps: the caller limits their number.
 #[inline]
-fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
+pub(crate) fn digits(text: &[u8], mut mantissa: u64) -> (u64, &[u8]) {
     let mut rest = text;
     while let [digit @ b'0'..=b'9', after @ ..] = rest {
         mantissa = mantissa.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));

@@ -1,10 +1,12 @@
-//! The fast parser for common lines: one pass, no allocation. It returns `None` for all other lines, valid or not.
+//! The fast parser for common lines: one pass, and no allocation unless an optional field has escapes. It returns `None` for all other
+//! lines, valid or not.
 //!
-//! Common lines have each known field at most once, in any order, and only plain values. Strings are without escapes and control
-//! characters, numbers without signs and exponents. Source of the eight-bytes-at-a-time tests: S. E. Anderson, "Bit Twiddling Hacks",
-//! "Determine if a word has a zero byte" and "... a byte less than n".
+//! Common lines have each known field at most once, in any order, and plain values in the required ones: strings without escapes and
+//! control characters, numbers without signs and exponents. Other fields may have any value. Source of the eight-bytes-at-a-time tests:
+//! S. E. Anderson, "Bit Twiddling Hacks", "Determine if a word has a zero byte" and "... a byte less than n".
 
 use super::{decimal, timestamp};
+use crate::json;
 use crate::optional::{Optional, OptionalField};
 use hourmark_model::domain::APP_ID_BYTES_MAX;
 use std::borrow::Cow;
@@ -70,9 +72,14 @@ pub(super) fn event<'a>(
             match OptionalField::named(name, weight_field) {
                 Some(field) if spans.optional[field as usize] != ABSENT => return None,
                 Some(field) => {
-                    rest = optional_value(field, from, &mut optional)?;
+                    rest = match optional_value(field, from, &mut optional) {
+                        Some(rest) => rest,
+                        None => any_optional_value(field, from, &mut optional)?,
+                    };
                     spans.optional[field as usize] = span(from, rest);
                 }
+                // The weight may be within it.
+                None if weight_field.is_some() && from.starts_with(b"{") => return None,
                 None => rest = unknown_field(name, from)?,
             }
         }
@@ -144,18 +151,19 @@ pub(super) fn optional_value<'a>(
     }
 }
 
-/// Skips the value of an unknown field, if it is a plain string, number or word.
+/// Like [`optional_value`] for a value of any kind.
+#[cold]
+fn any_optional_value<'a>(field: OptionalField, text: &'a [u8], optional: &mut Optional<'a>) -> Option<&'a [u8]> {
+    let (value, rest) = text.split_at(json::value(text, 0)?);
+    optional.set_json(field, std::str::from_utf8(value).ok()?);
+    Some(rest)
+}
+
+/// Skips the value of an unknown field.
 fn unknown_field<'a>(name: &[u8], text: &'a [u8]) -> Option<&'a [u8]> {
-    std::str::from_utf8(name).ok()?;
-    match text.first()? {
-        b'"' => {
-            let (bytes, rest) = string(text)?;
-            std::str::from_utf8(bytes).ok()?;
-            Some(rest)
-        }
-        b'0'..=b'9' => decimal::skip(text),
-        _ => [&b"true"[..], b"false", b"null"].into_iter().find_map(|word| text.strip_prefix(word)),
-    }
+    let is_text = |bytes: &[u8]| bytes.is_ascii() || std::str::from_utf8(bytes).is_ok();
+    let (value, rest) = text.split_at(json::value(text, 0)?);
+    (is_text(name) && is_text(value)).then_some(rest)
 }
 
 /// The bytes of a string without escapes, control characters and DEL, and what follows its closing quote.
@@ -211,6 +219,7 @@ mod tests {
             "{\"app_id\":\"a b/\u{fc}\",\"timestamp\":\"2024-02-29T12:00:00.123Z\",\"response_time_ms\":12.75}",
             " { \"response_time_ms\" : 12.75 ,\t\"timestamp\":1709208000123, \"app_id\" : \"a b/\u{fc}\" } \r",
             "{\"x\":\"y\",\"timestamp\":\"2024-02-29T13:00:00.123+01:00\",\"n\":1.5,\"response_time_ms\":12.7500000000,\"app_id\":\"a b/\u{fc}\",\"t\":true}",
+            r#"{"x":{"y":[-1e3,"\"}"]},"route":"\/a","app_id":"a b/ü","timestamp":1709208000123,"response_time_ms":12.75}"#,
         ] {
             assert_eq!(read(line), expected, "{line}");
         }
@@ -229,7 +238,8 @@ mod tests {
             format!("{{{app},{time},{value},}}"),
             format!("{{{app},{time},{value}}}}}"),
             format!("{{{app},{time},{value},{value}}}"),
-            format!("{{{app},{time},{value},\"x\":[1]}}"),
+            format!("{{{app},{time},{value},\"x\":[1}}"),
+            format!("{{{app},{time},{value},\"x\":[1,\n2]}}"),
             format!("{{{app},{time},{value},\"x\":truex}}"),
             format!("{{{app},{time},\"response_time_ms\":1e3}}"),
             format!("{{\"app_id\":\"\",{time},{value}}}"),

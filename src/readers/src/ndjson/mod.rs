@@ -3,7 +3,7 @@
 //! Three parsers, the fastest first. Each leaves the lines that it does not handle to the next:
 //!
 //! 1. `template`: lines that differ from the line before them only in the values of known fields.
-//! 2. `fast`: the fields in any order, with plain strings and numbers. It allocates nothing.
+//! 2. `fast`: the fields in any order, with plain strings and numbers in the required ones.
 //! 3. `exact`: all of JSON, with `serde_json`. Only this parser rejects lines.
 //!
 //! Whatever a fast parser reads, the exact one reads alike (tested on mutated lines).
@@ -18,7 +18,7 @@ mod tests;
 mod timestamp;
 
 pub use decimal::AMBIGUOUS_MIN;
-pub(crate) use decimal::nanoseconds;
+pub(crate) use decimal::{POWERS, digits, nanoseconds};
 pub use event::{Event, Record, check_time};
 pub(crate) use exact::{app_and_time, explain_app};
 pub(crate) use timestamp::epoch_ms;

@@ -64,6 +64,19 @@ impl JsonValues {
         }
     }
 
+    /// Within a string of a record, copies the bytes up to the next one that matters. Returns the others.
+    fn copy_plain_text<'a>(&mut self, input: &'a [u8], out: &mut Vec<u8>) -> &'a [u8] {
+        if !self.is_in_string || self.is_escaped || self.record.is_none() {
+            return input;
+        }
+        let plain = memchr::memchr3(b'"', b'\\', b'\n', input).unwrap_or(input.len());
+        let (text, rest) = input.split_at(plain);
+        out.extend_from_slice(text);
+        self.before = text.last().copied().unwrap_or(self.before);
+        self.last = text.trim_ascii_end().last().copied().unwrap_or(self.last);
+        rest
+    }
+
     fn end_record(&mut self, out: &mut Vec<u8>) {
         if self.record.take().is_some() {
             out.push(b'\n');
@@ -135,12 +148,14 @@ impl JsonValues {
 
 impl Stage for JsonValues {
     fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
-        for byte in input {
+        let mut rest = input;
+        while let [byte, after @ ..] = rest {
             self.take(*byte, out);
             self.before = *byte;
             if !byte.is_ascii_whitespace() {
                 self.last = *byte;
             }
+            rest = self.copy_plain_text(after, out);
         }
         if is_end {
             let is_broken = self.record.is_some_and(|open| open > 0);

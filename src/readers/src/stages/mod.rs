@@ -36,7 +36,9 @@ pub fn invalid(why: impl Into<String>) -> io::Error {
 pub struct Staged<R> {
     source: R,
     stage: Box<dyn Stage>,
+    /// The first `held` bytes are unused input. The rest is kept, so that a short read does not pay for zeroing a block.
     input: Vec<u8>,
+    held: usize,
     output: Vec<u8>,
     /// Bytes of `output` that were handed on.
     taken: usize,
@@ -52,6 +54,7 @@ impl<R> Staged<R> {
             source,
             stage,
             input: Vec::new(),
+            held: 0,
             output: Vec::new(),
             taken: 0,
             is_at_end: false,
@@ -62,7 +65,7 @@ impl<R> Staged<R> {
 
     /// Keeps an error of the source, and has the stage give up its lines if no more are to be expected soon.
     fn after_error(&mut self, error: io::Error) -> io::Result<usize> {
-        let whole = memchr::memrchr(b'\n', &self.input).map_or(0, |end| end + 1);
+        let whole = memchr::memrchr(b'\n', &self.input[..self.held]).map_or(0, |end| end + 1);
         let is_pause = matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted);
         self.waits += usize::from(whole > 0);
         self.error = Some(error);
@@ -83,26 +86,27 @@ impl<R: Read> Read for Staged<R> {
             if self.is_at_end {
                 break;
             }
-            let held = self.input.len();
-            if held > HELD_BYTES_MAX {
+            if self.held > HELD_BYTES_MAX {
                 return Err(invalid("a record is larger than 64 MiB; split it into smaller records"));
             }
-            self.input.resize(held + BLOCK_BYTES, 0);
-            let read = self.source.read(&mut self.input[held..]);
-            self.input.truncate(held + *read.as_ref().unwrap_or(&0));
+            let end = self.held + BLOCK_BYTES;
+            self.input.resize(end.max(self.input.len()), 0);
+            let read = self.source.read(&mut self.input[self.held..end]);
+            self.held += *read.as_ref().unwrap_or(&0);
             self.output.clear();
             self.taken = 0;
             let used = match read {
                 Ok(count) => {
                     self.is_at_end = count == 0;
-                    self.stage.step(&self.input, self.is_at_end, &mut self.output)
+                    self.stage.step(&self.input[..self.held], self.is_at_end, &mut self.output)
                 }
                 Err(error) => self.after_error(error),
             };
             match used {
                 Ok(0) => {}
                 Ok(used) => {
-                    self.input.drain(..used);
+                    self.input.copy_within(used..self.held, 0);
+                    self.held -= used;
                     self.waits = 0;
                 }
                 Err(error) => (self.error, self.is_at_end) = (Some(error), true),

@@ -135,6 +135,121 @@ fn of_a_trace_each_request_counts_once() {
     );
 }
 
+/// `method|route|status|kind` of each event, and the number of records that are left out.
+fn requests(input: &str) -> (Vec<String>, u64) {
+    let plan = recognise(input.as_bytes(), true, &mapping("")).unwrap();
+    let (mut lines, mut all) = (Vec::new(), Vec::new());
+    plan.lines(input.as_bytes()).read_to_end(&mut lines).unwrap();
+    let (rejections, left_out) = plan.layout.for_each_event(&lines, &mut |_, event| {
+        let (details, outcome) = (&event.details, event.details.outcome);
+        let status = outcome.status().unwrap_or(0);
+        all.push(format!("{}|{}|{status}|{:?}", details.method, details.route, outcome.kind().unwrap()));
+    });
+    assert_eq!(rejections.count, 0);
+    (all, left_out.values().sum())
+}
+
+/// An OTLP resource with one server span that takes `id` milliseconds.
+fn resource(service: &str, id: u32, parent: &str) -> String {
+    let times = format!(r#""startTimeUnixNano":"1797970503000000000","endTimeUnixNano":"1797970503{id:03}000000""#);
+    let ids = format!(r#""traceId":"a","spanId":"{id}","parentSpanId":"{parent}""#);
+    let span = format!(r#"{{{ids},"name":"job","kind":2,{times},"status":{{"code":2}}}}"#);
+    let service = format!(r#"{{"key":"service.name","value":{{"stringValue":"{service}"}}}}"#);
+    format!(r#"{{"resource":{{"attributes":[{service}]}},"scopeSpans":[{{"spans":[{span}]}}]}}"#)
+}
+
+#[test]
+fn otlp_is_read_within_wrappers_and_among_other_signals() {
+    let web = resource("web", 100, "");
+    let plain = format!(r#"{{"resourceSpans":[{web}]}}"#);
+    let metrics = r#"{"resourceMetrics":[{"resource":{},"scopeMetrics":[{"metrics":[]}]}]}"#;
+    for text in [
+        format!(r#"{{"batches":[{web}]}}"#),
+        pretty(&format!(r#"{{"result":{plain}}}"#)),
+        format!(r#"{{"trace":{plain},"metrics":{{}}}}"#),
+        format!("[{plain}]"),
+        format!("{metrics}\n{{}}\n{plain}\n{{\"resourceSpans\":[]}}\n"),
+    ] {
+        assert_events(&text, "", &["web 2026-12-22T20:15:03.000Z 100"]);
+    }
+    assert_eq!(requests(&plain).0, ["|job|0|Error"]);
+    let outcome = read(format!("{plain}\n{}", &plain[..plain.len() - 10]), "");
+    assert_eq!((outcome.events.len(), outcome.rejected.len()), (1, 1));
+}
+
+#[test]
+fn a_server_span_within_another_of_its_service_is_left_out_in_any_order() {
+    let mut lines = [resource("web", 96, "100"), resource("stock", 40, "96"), resource("web", 100, "7")]
+        .map(|resource| format!("{{\"resourceSpans\":[{resource}]}}\n"));
+    let mut expected = ["stock 2026-12-22T20:15:03.000Z 40", "web 2026-12-22T20:15:03.000Z 100"];
+    for _ in 0..2 {
+        assert_eq!(events(lines.concat(), ""), expected);
+        assert_eq!(requests(&lines.concat()).1, 1);
+        lines.reverse();
+        expected.reverse();
+    }
+}
+
+#[test]
+fn spans_that_wait_for_their_parents_are_written_when_a_pipe_pauses() {
+    struct Pause;
+    impl Read for Pause {
+        fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
+            Err(std::io::ErrorKind::WouldBlock.into())
+        }
+    }
+    let input = format!("{{\"resourceSpans\":[{}]}}\n", resource("web", 100, "7"));
+    let plan = recognise(input.as_bytes(), false, &mapping("")).unwrap();
+    assert!(plan.has_event);
+    let mut lines = plan.lines(input.as_bytes().chain(Pause));
+    assert!((0..50).any(|_| lines.read(&mut [0; 8]).is_ok_and(|count| count > 0)));
+}
+
+#[test]
+fn zipkin_and_jaeger_have_the_requests_of_servers() {
+    let expected = ["web 2026-12-22T20:15:03.000Z 120", "stock 2026-12-22T20:15:03.000Z 40"];
+    let spans = [("web", "server", 120, 0), ("web", "client", 45, 120), ("stock", "server", 40, 45)];
+    let zipkin = spans.map(|(service, kind, id, parent)| {
+        format!(
+            r#"{{"traceId":"a","id":"{id}","parentId":"{parent}","name":"get","kind":"{}","timestamp":1797970503000000,
+            "duration":{id}000,"localEndpoint":{{"serviceName":"{service}"}},"tags":{{"http.path":"/a","error":""}}}}"#,
+            kind.to_uppercase()
+        )
+    });
+    let zipkin = format!("[{}]", zipkin.join(","));
+    for (text, options) in [(&zipkin, ""), (&zipkin, "unit=us"), (&format!("[{zipkin}]"), "")] {
+        assert_events(text, options, &expected);
+    }
+    assert_eq!(requests(&zipkin).0, ["|/a|0|Error"; 2]);
+    let jaeger = spans.map(|(service, kind, id, parent)| {
+        format!(
+            r#"{{"traceID":"a","spanID":"{id}","operationName":"get","startTime":1797970503000000,"duration":{id}000,
+            "references":[{{"refType":"CHILD_OF","traceID":"a","spanID":"{parent}"}}],"processID":"p{service}",
+            "tags":[{{"key":"span.kind","value":"{kind}"}},{{"key":"http.status_code","value":200}}]}}"#
+        )
+    });
+    let processes = r#"{"pweb":{"serviceName":"web"},"pstock":{"serviceName":"stock"}}"#;
+    let trace = format!(r#"{{"traceID":"a","spans":[{}],"processes":{processes}}}"#, jaeger.join(","));
+    assert_events(&trace, "", &expected);
+    assert_events(&format!(r#"{{"data":[{trace}],"total":0,"errors":null}}"#), "", &expected);
+    assert_eq!(requests(&trace).0, ["|get|200|Ok"; 2]);
+}
+
+#[test]
+fn a_har_file_has_the_requests_of_its_entries() {
+    let entries = [("https://me:pw@shop/a?b", 200), ("data:,a", 200), ("wss://shop/live", 101), ("http://shop", 0)];
+    let entries = entries.map(|(url, status)| {
+        let exchange = format!(r#""request":{{"method":"GET","url":"{url}"}},"response":{{"status":{status}}}"#);
+        format!(r#"{{"startedDateTime":"2026-12-22T20:15:03Z","time":20.5,{exchange}}}"#)
+    });
+    let pages = r#"[{"startedDateTime":"2026-12-22T20:15:00Z","pageTimings":{"onLoad":900}}]"#;
+    let har = format!(r#"{{"log":{{"pages":{pages},"entries":[{}]}}}}"#, entries.join(","));
+    assert_events(&pretty(&har), "", &["shop 2026-12-22T20:15:03.000Z 20.5"; 2]);
+    let (all, left_out) = requests(&har);
+    assert_eq!(all, ["GET|https://me:pw@shop/a?b|200|Ok", "GET|http://shop|0|Error"]);
+    assert_eq!(left_out, 1);
+}
+
 #[test]
 fn samples_of_jmeter_are_read_whatever_stands_between_them() {
     let xml = "<?xml version=\"1.0\"?>\n<testResults version=\"1.2\">\n<!-- <sample t='1' ts='1797970503000' lb='no'/> -->\n\

@@ -36,6 +36,7 @@ fn json_has_the_same_optional_fields_under_native_and_other_names() {
         (r#""status":200,"error":"timeout""#, "|200|error|1"),
         (r#""error":"true""#, "||error|1"),
         (r#""error":"false""#, "||ok|1"),
+        (r#""error":"<nil>","status":200"#, "|200|ok|1"),
         (r#""error":"\ud83d""#, "||error|1"),
         (r#""error":"""#, "||ok|1"),
         (r#""error":"","status":500"#, "|500|error|1"),
@@ -109,4 +110,116 @@ fn a_field_that_is_the_app_is_not_also_the_route() {
     for input in ["route,time,took_ms\n/a,1797970503,1\n", r#"{"route":"/a","time":1797970503,"took_ms":1}"#] {
         assert_eq!(details(input, None), ["|||1"]);
     }
+}
+
+#[test]
+fn each_tool_has_its_own_rules_for_failures() {
+    let k6 = "metric_name,timestamp,metric_value,error,expected_response,method,name,status\n\
+        http_req_duration,1797970503,1,,true,GET,a,404\n\
+        http_req_duration,1797970503,1,,false,GET,a,404\n\
+        http_req_duration,1797970503,1,,,GET,a,0\n\
+        grpc_req_duration,1797970503,1,,,,a,0\n\
+        grpc_req_duration,1797970503,1,,,,a,14\n";
+    let jmeter = "timeStamp,elapsed,label,responseCode,success,URL,SampleCount,ErrorCount\n\
+        1797970503000,1,a,200,FALSE,null,1,1\n\
+        1797970503000,1,a,Non HTTP response code,false,http://b/c/7,1,1\n\
+        1797970503000,1,a,101,true,,1,0\n\
+        1797970503000,50,a,200,false,,5,2\n";
+    let locust = "timestamp,request_type,name,response_time_ms,response_length,status_code,exception\n\
+        1797970503,GET,/a,1,6,503,\n1797970503,GET,/a,1,6,200,wrong text\n";
+    for (input, expected) in [
+        (k6, &["GET a|404|ok|1", "GET a|404|error|1", "GET a|0|error|1", "a|0|ok|1", "a|14|error|1"][..]),
+        (jmeter, &["|200|error|1", "/c/{id}||error|1", "|101|ok|1", "||ok|3", "||error|2"]),
+        (locust, &["GET /a|503|ok|1", "GET /a|200|error|1"]),
+        ("REQUEST\tA,B\tlist\t1797970503000\t1797970503020\tKO\tx\n", &["A / B / list||error|1"]),
+    ] {
+        assert_eq!(details(input, None), expected, "{input}");
+    }
+    assert_eq!(events(jmeter, "")[3..], ["a 2026-12-22T20:15:03.000Z 10"; 2]);
+}
+
+#[test]
+fn the_logs_of_known_tools_have_routes_and_statuses() {
+    for fields in [
+        r#""time":1797970503,"host":"a","remote_addr":"b","request":"GET /cart/7?x=1 HTTP/1.1","status":"503","request_time":"0.002""#,
+        r#""ts":1797970503,"logger":"b","request":{"host":"a","method":"GET","uri":"/cart/7"},"status":503,"duration":0.002"#,
+        r#""start_time":1797970503,"authority":"a","response_flags":"-","method":"GET","path":"/cart/7","response_code":503,"duration":2"#,
+        r#""time":1797970503,"name":"a","req":{"method":"GET","url":"/cart/7"},"res":{"statusCode":503},"responseTime":2"#,
+        r#""@timestamp":1797970503,"ecs.version":"8","service.name":"a","url.path":"/cart/7","http.request.method":"GET",
+            "http.response.status_code":503,"event.duration":2000000"#,
+        r#""EdgeStartTimestamp":1797970503,"ClientRequestHost":"a","ClientRequestMethod":"GET","ClientRequestURI":"/cart/7",
+            "EdgeResponseStatus":503,"OriginResponseDurationMs":2"#,
+        r#""StartUTC":1797970503,"ServiceName":"a","RequestMethod":"GET","RequestPath":"/cart/7","DownstreamStatus":503,"Duration":2000000"#,
+        r#""attack":"","seq":0,"timestamp":1797970503,"name":"a","method":"GET","url":"http://b/cart/7","code":503,"latency":2000000"#,
+        r#""@t":1797970503,"Application":"a","RequestMethod":"GET","RequestPath":"/cart/7","StatusCode":503,"Elapsed":2"#,
+        r#""Timestamp":1797970503,"Properties":{"Application":"a","RequestMethod":"GET","RequestPath":"/cart/7","StatusCode":503,"Elapsed":2}"#,
+        r#""time":1797970503,"app":"a","db":{"status":200},"context":{"method":"GET","url":"/cart/7","status":503,"took_ms":2}"#,
+        r#""time":1797970503,"service":"a","status":"info","http":{"method":"GET","url":"/cart/7","status_code":503},"took_ms":2"#,
+    ] {
+        let line = format!("{{{}}}\n", fields.replace('\n', ""));
+        assert_eq!(details(&line, None), ["GET /cart/{id}|503|error|1"], "{line}");
+        assert_eq!(events(&line, ""), ["a 2026-12-22T20:15:03.000Z 2"], "{line}");
+    }
+}
+
+#[test]
+fn a_request_that_traefik_answers_itself_counts_under_its_host() {
+    let line = |service: &str| format!(r#"{{"Duration":1000000,"RequestHost":"b",{service}"StartUTC":1797970503}}"#);
+    let log = format!("{}\n{}\n", line(r#""ServiceName":"a","#), line(""));
+    assert_eq!(events(log, ""), ["a 2026-12-22T20:15:03.000Z 1", "b 2026-12-22T20:15:03.000Z 1"]);
+    assert_eq!(events(line("").replace(r#""b""#, r#""""#), ""), ["- 2026-12-22T20:15:03.000Z 1"]);
+}
+
+#[test]
+fn other_messages_of_a_program_are_left_out_and_supply_no_fields() {
+    let log = [
+        r#"{"time":1797970503,"req":{"method":"GET","url":"/a"}}"#,
+        r#"{"time":1797970503,"err":{"name":"Error"}}"#,
+        r#"{"time":1797970503,"res":{"statusCode":200},"responseTime":2}"#,
+    ]
+    .join("\n");
+    assert_unread(&log, "", &["--fixed-app"]);
+    let outcome = read(&log, "fixed=a");
+    assert_rejected(&outcome, &[]);
+    assert_eq!(outcome.events, ["a 2026-12-22T20:15:03.000Z 2"]);
+    assert!(outcome.warnings.concat().contains("log message"), "{outcome:?}");
+}
+
+#[test]
+fn a_field_that_looks_like_a_weight_is_named() {
+    for (input, name) in [
+        ("app,time,took_ms,count\na,1797970503,1,20\n", "count"),
+        (r#"{"app":"a","time":1797970503,"took_ms":1,"SampleRate":20}"#, "SampleRate"),
+    ] {
+        let said = read(input, "").said;
+        assert!(said.contains(&format!("--weight-field {name}")), "{said}");
+    }
+}
+
+#[test]
+fn excluded_routes_are_left_out_in_all_formats() {
+    let native =
+        |route: &str| format!(r#"{{"app_id":"a","timestamp":1797970503,"response_time_ms":1,"route":"{route}"}}"#);
+    for (input, options) in [
+        (format!("{}\n{}\n", native("/healthz"), native("/cart")), "exclude=/health*"),
+        ("path,time,took_ms\n/healthz?a=1,1797970503,1\n/cart,1797970503,1\n".to_owned(), "exclude=/healthz"),
+        ("app,time,took_ms,page\na,1797970503,1,/up/7\na,1797970503,1,/\n".to_owned(), "route=page exclude=/up/{id}"),
+    ] {
+        let layout = all_options(options).recognise(input.as_bytes(), true).unwrap().layout;
+        let (encoded, left_out) = layout.encode_counting(input.as_bytes());
+        assert_eq!((encoded.events, left_out[&LeftOut::Excluded]), (1, 1), "{input}");
+    }
+}
+
+#[test]
+fn a_record_is_left_out_only_if_others_stand_for_it() {
+    let transactions =
+        "timeStamp,elapsed,label,responseMessage\n1797970503000,3,a,Number of samples in transaction : 2\n";
+    assert_eq!(events(transactions, "").len(), 1);
+    let istio = |(authority, cluster): (&str, &str)| {
+        let fields = r#""start_time":1797970503,"response_flags":"-","duration":1"#;
+        format!("{{{fields},\"authority\":\"{authority}\",\"upstream_cluster\":\"{cluster}|80||\"}}\n")
+    };
+    let log = [("a", "outbound"), ("a", "inbound"), ("b", "outbound")].map(istio).concat();
+    assert_eq!(events(log, ""), ["a 2026-12-22T20:15:03.000Z 1", "b 2026-12-22T20:15:03.000Z 1"]);
 }

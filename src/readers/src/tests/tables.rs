@@ -170,3 +170,40 @@ fn a_table_ends_where_its_columns_change() {
     assert_eq!((outcome.events.len(), outcome.rejected.len()), (2, 2));
     assert_unread(iis.replace("time-taken", "sc-bytes") + iis, "", &["the columns change"]);
 }
+
+#[test]
+fn the_unit_of_a_w3c_log_needs_evidence() {
+    let log = |software: &str, taken: &str| {
+        let fields = "#Fields: date time s-ip cs-uri-stem cs(User-Agent) time-taken";
+        format!("#Software: {software}\n{fields}\n2026-12-22 20:15:03 192.0.2.1 /a b {taken}\n")
+    };
+    let expected = ["/a 2026-12-22T20:15:03.000Z 250"];
+    assert_events(&log("Microsoft Internet Information Services 10.0", "250"), "", &expected);
+    assert_events(&log("Apache Tomcat/9", "0.250"), "", &expected);
+    assert_unread(log("SGOS 6", "250"), "", &["250000 ms if the unit is s", "0.25 ms if the unit is us", "--unit"]);
+    for agent in ["\"b", "\"b c\"", "b\""] {
+        let row = format!("2026-12-22 20:15:03 192.0.2.1 /a {agent} 250\n");
+        assert_eq!(events(log("IIS", "250") + &row, ""), expected.repeat(2), "{agent}");
+    }
+}
+
+#[test]
+fn ids_in_apps_are_replaced_if_they_would_make_many_apps() {
+    let apps = |count: usize, options: &str| {
+        let rows: String = (0..count).map(|id| row(&format!("GET /orders/{id}"), "1", "")).collect();
+        std::collections::BTreeSet::from_iter(events(format!("{HEADER}{rows}"), options)).len()
+    };
+    assert_eq!([apps(10, ""), apps(11, ""), apps(11, "app=app")], [10, 1, 11]);
+}
+
+#[test]
+fn a_gatling_message_without_an_end_is_skipped() {
+    let request = |end: i64| format!("REQUEST\t\ta\t1797970503000\t{end}\tOK\t \n");
+    assert_eq!(events(request(i64::MIN) + &request(1_797_970_503_020), ""), ["a 2026-12-22T20:15:03.000Z 20"]);
+    let run = [&b"\0\0\0\0\x063.13.1\0"[..], &[0; 4], &1_797_970_503_000_i64.to_be_bytes(), &[0; 12]].concat();
+    let record =
+        |name: &[u8], end: i32| [&[1, 0, 0, 0, 0][..], name, &[0; 4], &end.to_be_bytes(), &[1], &[0xFF; 4]].concat();
+    let no_end = (-1_797_970_503_000_i64) as i32;
+    let log = [run, record(b"\0\0\0\x01\0\0\0\x01a\0", no_end), record(&[0xFF; 4], 20)].concat();
+    assert_eq!(events(log, ""), ["a 2026-12-22T20:15:03.000Z 20"]);
+}

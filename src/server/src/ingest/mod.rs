@@ -60,7 +60,7 @@ struct Api;
 /// is safe to retry on any node and is counted once. Without these headers or `deduplicate=true`, a retry may count the
 /// events twice.
 ///
-/// CSV, load test results, access logs, OTLP traces and JSON with other field names are detected from the content.
+/// CSV, load test results, logs, traces and JSON with other field names are detected from the content.
 #[utoipa::path(
     post,
     path = "/v1/events",
@@ -73,11 +73,16 @@ struct Api;
         ("fixed_app" = Option<String>, Query, max_length = 256, description = "The app name for all events. Use this instead of `app`"),
         ("time" = Option<String>, Query, max_length = 256, description = "The field that contains the timestamp"),
         ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
+        ("route_field" = Option<String>, Query, max_length = 256, description = "The field that contains the route, path or URL"),
+        ("status_field" = Option<String>, Query, max_length = 256, description = "The field that contains the status"),
         ("weight_field" = Option<String>, Query, max_length = 256, description = "For sampled events, the field that contains the number of requests that each event stands for. A missing weight counts as 1"),
         ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
         ("timezone" = Option<String>, Query, description = "The time zone of timestamps without an offset, such as UTC, +01:00 or Europe/Berlin"),
         ("date_order" = Option<String>, Query, pattern = "^(dmy|mdy)$", description = "The order of day and month in dates such as 01/02/2026: dmy or mdy"),
         ("decimal" = Option<String>, Query, pattern = "^(point|comma)$", description = "The decimal separator in numbers such as 1,234 and 1.234: point or comma"),
+        ("log_format" = Option<String>, Query, max_length = 2048, description = "The log_format of nginx or the LogFormat of Apache with which the log was written"),
+        ("start" = Option<String>, Query, description = "The start of a load test whose results have only offsets, in RFC 3339"),
+        ("exclude" = Option<String>, Query, max_length = 256, description = "Leave out the routes that match this pattern, in which * matches any text. Can be repeated up to 32 times"),
         ("Hourmark-Producer" = Option<String>, Header, min_length = 1, max_length = 256, example = "web-1", description = "An ID for the sender, 1 to 256 bytes"),
         ("Hourmark-Sequence" = Option<u64>, Header, format = "uint64", example = 1, description = "The request's sequence number. Never reuse a number for a different body, even after a restart"),
         ("Content-Encoding" = Option<String>, Header, description = "The compression of the body: gzip or zstd")
@@ -138,19 +143,19 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
 async fn accept(
     intake: &Intake,
     allowance: RequestQuota,
-    Parameters { is_strict, deduplicate, mapping, weight_field, .. }: Parameters,
+    Parameters { is_strict, deduplicate, options, weight_field, .. }: Parameters,
     headers: Headers,
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
     let Headers { declared, encoding, mut producer, length } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
-    let mut sent = Sent { declared, encoding, bytes, mapping, is_strict };
-    if let Some(options) = deduplicate.filter(|_| producer.is_none()) {
+    let mut sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
+    if let Some(query) = deduplicate.filter(|_| producer.is_none()) {
         let identity;
         (sent, permit, identity) =
-            Box::pin(intake.identify_by_body(sent, &options, permit)).await.map_err(errors::rejection)?;
+            Box::pin(intake.identify_by_body(sent, &query, permit)).await.map_err(errors::rejection)?;
         producer = Some(identity);
     }
-    intake.detect_and_submit(sent, weight_field, producer, permit).await.map_err(errors::rejection)
+    intake.detect_and_submit(sent, options, weight_field, producer, permit).await.map_err(errors::rejection)
 }

@@ -2,14 +2,20 @@
 
 use crate::http::{Problem, flag, read_parameters};
 use axum::http::Uri;
-use hourmark_model::domain::AppId;
-use hourmark_readers::{Mapping, OptionStyle, REJECTIONS_LISTED_MAX};
+use hourmark_model::domain::{AppId, Hour};
+use hourmark_readers::{Mapping, OptionStyle, Options, REJECTIONS_LISTED_MAX, RoutePattern};
 use serde::Deserialize;
 use std::fmt::Display;
 use std::str::FromStr;
 
 /// The longest name of a field, in letters.
 const NAME_MAX: usize = 256;
+
+/// The longest `log_format`, in characters.
+const LOG_FORMAT_MAX: usize = 2048;
+
+/// The limit for `exclude` parameters. Each is compared with the route of every event.
+const EXCLUDES_MAX: usize = 32;
 
 /// The parameters, checked.
 #[derive(Default)]
@@ -19,9 +25,9 @@ pub struct Parameters {
     pub is_strict: bool,
     /// With `deduplicate=true`, the query string, which is a part of the request's identity.
     pub deduplicate: Option<Box<str>>,
-    /// `None` if no option of it is given.
-    pub mapping: Option<Box<Mapping>>,
-    /// Not a part of the mapping, because it also applies to the native format.
+    /// `None` if none of them is given.
+    pub options: Option<Box<Options>>,
+    /// Not one of the options, because a native body with weights needs no detection.
     pub weight_field: Option<String>,
 }
 
@@ -40,15 +46,25 @@ struct RawParameters {
     timezone: Option<String>,
     date_order: Option<String>,
     decimal: Option<String>,
+    route_field: Option<String>,
+    status_field: Option<String>,
+    log_format: Option<String>,
+    start: Option<String>,
+    exclude: Option<String>,
 }
 
 impl Parameters {
     /// Reads the parameters. The refusal of an invalid value names its parameter.
     pub fn of(uri: &Uri) -> Result<Parameters, Problem> {
-        if uri.query().is_none() {
-            return Ok(Parameters::default());
-        }
-        let given: RawParameters = read_parameters(uri)?;
+        let Some(query) = uri.query() else { return Ok(Parameters::default()) };
+        // Only `exclude` may be repeated, so each one is read on its own.
+        let (excludes, others): (Vec<&str>, Vec<&str>) =
+            query.split('&').partition(|pair| pair.starts_with("exclude="));
+        let given = if excludes.is_empty() {
+            read_parameters::<RawParameters>(uri)?
+        } else {
+            RawParameters::of(&others.join("&"))?
+        };
         let errors_max = given.errors_max.as_ref().map(|text| {
             let why = || format!("{text:?} is not a whole number from 0 to {REJECTIONS_LISTED_MAX}");
             let number = text.parse().ok().filter(|number| *number <= REJECTIONS_LISTED_MAX);
@@ -58,15 +74,45 @@ impl Parameters {
         let is_strict = given.strict.as_deref().map_or(Ok(false), str::parse);
         let is_strict = is_strict.map_err(|_| Problem::bad_parameter("strict", "must be true or false"))?;
         let deduplicate = flag("deduplicate", given.deduplicate.as_deref())?;
-        let deduplicate = uri.query().filter(|_| deduplicate).map(Box::from);
+        let deduplicate = deduplicate.then(|| Box::from(query));
         let weight_field = field("weight_field", given.weight_field.clone())?;
-        let mapping = given.mapping()?;
-        let mapping = (!mapping.is_empty()).then(|| Box::new(mapping));
-        Ok(Parameters { errors_max, is_strict, deduplicate, mapping, weight_field })
+        let options = given.options(&excludes)?;
+        let options = (!options.is_empty()).then(|| Box::new(options));
+        Ok(Parameters { errors_max, is_strict, deduplicate, options, weight_field })
     }
 }
 
 impl RawParameters {
+    /// Reads some of the pairs of a request's query string.
+    fn of(pairs: &str) -> Result<RawParameters, Problem> {
+        let uri: Uri = format!("/?{pairs}").parse().map_err(|error| Problem::bad_parameter("exclude", error))?;
+        read_parameters(&uri)
+    }
+
+    /// `excludes`: the pairs `exclude=PATTERN` that were taken out of the query string.
+    fn options(mut self, excludes: &[&str]) -> Result<Options, Problem> {
+        if excludes.len() > EXCLUDES_MAX {
+            return Err(Problem::bad_parameter("exclude", format!("can be given at most {EXCLUDES_MAX} times")));
+        }
+        let mut options = Options::default();
+        options.exclude.extend(parse::<RoutePattern>("exclude", self.exclude.take())?);
+        for pair in excludes {
+            options.exclude.extend(parse::<RoutePattern>("exclude", RawParameters::of(pair)?.exclude)?);
+        }
+        options.route = field("route_field", self.route_field.take())?;
+        options.status = field("status_field", self.status_field.take())?;
+        options.log_format = self.log_format.take();
+        if options.log_format.as_ref().is_some_and(|format| format.chars().count() > LOG_FORMAT_MAX) {
+            return Err(Problem::bad_parameter("log_format", format!("is longer than {LOG_FORMAT_MAX} characters")));
+        }
+        if let Some(text) = &self.start {
+            let invalid = || Problem::bad_parameter("start", "must be a time such as 2026-11-22T20:15:00Z");
+            options.start = Some(Hour::parse_border(text).ok_or_else(invalid)?);
+        }
+        options.mapping = self.mapping()?;
+        Ok(options)
+    }
+
     fn mapping(self) -> Result<Mapping, Problem> {
         if let Some(app) = &self.fixed_app {
             AppId::check(app).map_err(|error| Problem::bad_parameter("fixed_app", error))?;

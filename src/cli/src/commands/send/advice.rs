@@ -29,14 +29,14 @@ pub struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// The lines to print.
+    /// The messages that say how to undo or repeat the import.
     pub fn advice(&self) -> Vec<String> {
-        let Totals { accepted, duplicate, rejected, .. } = *self.totals;
+        let Totals { accepted, duplicate, .. } = *self.totals;
         let (pipe, file, yes) = match self.file {
             Some(file) => ("", quoted(&file.to_string_lossy()), ""),
             None => ("(the input) | ", "-".to_owned(), " --yes"),
         };
-        let send = format!("{pipe}hourmark send {file}{}", self.flags);
+        let send = self.send_command();
         let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
         let mut advice = Vec::new();
         if accepted == 0 && duplicate > 0 {
@@ -54,16 +54,26 @@ impl Run<'_> {
             let erase = format!("{pipe}hourmark erase --file {file}{events}{yes}{}", self.flags);
             advice.push(format!("To undo this import:\n  {erase}"));
         }
+        advice
+    }
+
+    /// The message that says how to count the rejected lines.
+    pub fn how_to_fix(&self) -> Option<String> {
+        let Totals { accepted, duplicate, rejected, .. } = *self.totals;
+        let (counted, is_partial) = (accepted + duplicate, self.is_selected || self.is_resumed);
+        let send = self.send_command();
         // The cluster judges the same lines of the same file as it did the first time, also if their time has come since.
         let again = if self.is_selected && self.is_any_rejected_for_time { " --again" } else { "" };
         let warning = "Do not send the whole input again after editing it, or the other lines will count twice.";
-        advice.extend(match (&self.rejected_line_numbers, &self.same_requests) {
+        match (&self.rejected_line_numbers, &self.same_requests) {
             _ if rejected == 0 => None,
             _ if let Some((path, flags)) = &self.as_they_were => Some(format!(
                 "{warning} Fix the rejected lines in their own file, then run:\n  hourmark send {}{flags}",
                 quoted(&path.to_string_lossy()),
             )),
-            _ if counted == 0 && !is_partial => self.file.map(|_| format!("After fixing the cause, run:\n  {send} --again")),
+            _ if counted == 0 && !is_partial => {
+                self.file.map(|_| format!("After fixing the cause, run:\n  {send} --again"))
+            }
             (Some(lines), _) => Some(format!(
                 "{warning} Fix the rejected lines in place, or fix the cause, then run:\n  {send} --lines {lines}{again}"
             )),
@@ -73,8 +83,14 @@ impl Run<'_> {
                  --rejects {}",
                 quoted(&self.unused_name()),
             )),
-        });
-        advice
+        }
+    }
+
+    fn send_command(&self) -> String {
+        match self.file {
+            Some(file) => format!("hourmark send {}{}", quoted(&file.to_string_lossy()), self.flags),
+            None => format!("(the input) | hourmark send -{}", self.flags),
+        }
     }
 
     /// A name for a file of rejected lines. One of an earlier round is still read by `--lines`, and must stay.

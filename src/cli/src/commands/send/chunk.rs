@@ -4,6 +4,7 @@
 //! same producer, the same bodies get the same sequences, and a cluster that has counted one recognises it.
 //! The exception is a live pipe, whose lines must not wait for more: it is also cut by time.
 
+use super::buffer::Buffer;
 use super::pipe::is_stop;
 use bytes::Bytes;
 use hourmark_readers::REJECTIONS_LISTED_MAX;
@@ -11,7 +12,6 @@ use hourmark_readers::ndjson::LINE_BYTES_MAX;
 use memchr::{memchr, memchr_iter, memrchr};
 use std::collections::VecDeque;
 use std::io::{self, Read};
-use std::mem;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,6 +21,16 @@ const LINE_END_MAX: usize = LINE_BYTES_MAX + 2;
 /// Limit for the lines of a body: an answer can list so many rejected ones. A body of 1 MiB reaches it only if lines have
 /// less than 64 bytes, and an event needs more.
 pub const LINES_MAX: usize = REJECTIONS_LISTED_MAX;
+
+/// The size of *large* bodies, which are always sent as batches. A request costs a cluster as much as some 20,000 events, because each
+/// replica of each partition takes part in it. A file that is sent in bodies of 1 MiB spends most of its time on that.
+pub const LARGE_BODY_BYTES: usize = 16 << 20;
+
+/// A large body ends with the step in which it reaches this many lines. Its batch then usually stays below the 1 MiB that proxies allow.
+const LARGE_LINES: usize = 1 << 16;
+
+/// A large body is read in steps of this size, so that its lines are counted while they are in the cache.
+const LARGE_STEP_BYTES: usize = 256 << 10;
 
 /// How long whole lines of a live pipe wait for more.
 const LINGER: Duration = Duration::from_millis(150);
@@ -61,7 +71,7 @@ pub struct Chunker<R> {
     source: R,
     body_bytes: usize,
     /// Bytes that were read but not cut off yet.
-    rest: Vec<u8>,
+    rest: Buffer,
     is_at_end: bool,
     next_line: u64,
     /// Lines before which an earlier run has cut by time.
@@ -74,14 +84,14 @@ pub struct Chunker<R> {
 impl<R: Read> Chunker<R> {
     /// Creates a chunker for bodies of up to `body_bytes` bytes. A single line may be longer.
     pub fn new(source: R, body_bytes: usize) -> Chunker<R> {
-        let (body_bytes, rest, planned) = (body_bytes.max(1), Vec::new(), VecDeque::new());
+        let body_bytes = body_bytes.max(1);
         Chunker {
             source,
             body_bytes,
-            rest,
+            rest: Buffer::new(body_bytes),
             is_at_end: false,
             next_line: 1,
-            planned,
+            planned: VecDeque::new(),
             is_cut_by_time: false,
             uncounted_columns: Vec::new(),
         }
@@ -112,37 +122,64 @@ impl<R: Read> Chunker<R> {
 
     /// Cuts off the next piece; `None` at the end of the stream.
     pub fn next_piece(&mut self) -> io::Result<Option<Piece>> {
-        self.fill(self.body_bytes)?;
+        let (window, line_ends) = if self.is_large() { self.fill_large()? } else { self.fill_small()? };
         if self.rest.is_empty() {
             return Ok(None);
         }
-        if !self.uncounted_columns.is_empty() {
+        if !self.uncounted_columns.is_empty() && !self.is_large() {
             let cut = self.end_of_counted_rows()?;
-            return Ok(Some(Piece::Body(self.cut_off(cut))));
+            let lines = count_lines(&self.rest[..cut]);
+            return Ok(Some(Piece::Body(self.cut_off(cut, lines))));
         }
-        let window = self.body_bytes.min(self.rest.len());
         let is_last = self.is_at_end && window == self.rest.len();
         let cut = match memrchr(b'\n', &self.rest[..window]) {
             _ if is_last => Some(window),
             Some(end) => Some(end + 1),
             None => self.end_of_long_line()?,
         };
-        match cut {
-            Some(cut) => Ok(Some(Piece::Body(self.cut_off(cut)))),
-            None => self.skip_line().map(Some),
+        let Some(cut) = cut else { return self.skip_line().map(Some) };
+        let is_beyond_last_end = cut > window || self.rest[cut - 1] != b'\n';
+        Ok(Some(Piece::Body(self.cut_off(cut, line_ends + usize::from(is_beyond_last_end)))))
+    }
+
+    fn is_large(&self) -> bool {
+        self.body_bytes >= LARGE_BODY_BYTES
+    }
+
+    /// Reads a body. Returns the number of bytes within which it ends, and the number of line ends among them.
+    fn fill_small(&mut self) -> io::Result<(usize, usize)> {
+        self.fill(self.body_bytes)?;
+        let window = self.body_bytes.min(self.rest.len());
+        Ok((window, memchr_iter(b'\n', &self.rest[..window]).count()))
+    }
+
+    /// Like [`Chunker::fill_small`] for a large body.
+    fn fill_large(&mut self) -> io::Result<(usize, usize)> {
+        let mut window = 0;
+        let mut line_ends = 0;
+        while window < self.body_bytes && line_ends < LARGE_LINES {
+            let wanted = window + LARGE_STEP_BYTES;
+            self.fill(wanted)?;
+            let end = wanted.min(self.rest.len());
+            // An interrupted pipe drops its incomplete last line, which may have begun in an earlier step.
+            line_ends += memchr_iter(b'\n', &self.rest[window.min(end)..end]).count();
+            window = end;
+            if end < wanted {
+                break;
+            }
         }
+        Ok((window, line_ends))
     }
 
     /// Reads until `rest` holds `wanted` bytes, the stream ends, or a whole line has waited long enough.
     fn fill(&mut self, wanted: usize) -> io::Result<()> {
         let mut waiting_since = None;
         while self.rest.len() < wanted && !self.is_at_end {
-            let missing = wanted - self.rest.len();
-            self.rest.reserve_exact(missing);
-            match (&mut self.source).take(missing as u64).read_to_end(&mut self.rest) {
-                Ok(read) => self.is_at_end = read < missing,
+            match self.rest.fill(&mut self.source, wanted) {
+                Ok(is_full) => self.is_at_end = !is_full,
                 Err(error) if is_stop(&error) => {
-                    self.rest.truncate(memrchr(b'\n', &self.rest).map_or(0, |end| end + 1));
+                    let whole = memrchr(b'\n', &self.rest).map_or(0, |end| end + 1);
+                    self.rest.truncate(whole);
                     (self.is_at_end, self.is_cut_by_time) = (true, true);
                 }
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
@@ -190,19 +227,16 @@ impl<R: Read> Chunker<R> {
         Ok(end.or((self.is_at_end && window == self.rest.len()).then_some(window)))
     }
 
-    /// Removes the first `cut` bytes from `rest`, or fewer if they have too many lines.
-    fn cut_off(&mut self, mut cut: usize) -> Body {
-        let mut lines = count_lines(&self.rest[..cut]);
+    /// Removes the first `cut` bytes from `rest`, or fewer if their `lines` are too many.
+    fn cut_off(&mut self, mut cut: usize, mut lines: usize) -> Body {
         self.planned.retain(|line| *line > self.next_line);
-        let lines_max =
-            self.planned.front().map_or(LINES_MAX, |line| (line - self.next_line).min(LINES_MAX as u64) as usize);
+        let limit = if self.is_large() { usize::MAX } else { LINES_MAX };
+        let lines_max = self.planned.front().map_or(limit, |line| (line - self.next_line).min(limit as u64) as usize);
         if lines > lines_max {
             cut = memchr_iter(b'\n', &self.rest).nth(lines_max - 1).expect("there are more lines than that") + 1;
             lines = lines_max;
         }
-        let rest = self.rest.split_off(cut);
-        let bytes = Bytes::from(mem::replace(&mut self.rest, rest));
-        let body = Body { bytes, first_line: self.next_line, lines: lines as u64 };
+        let body = Body { bytes: self.rest.take(cut), first_line: self.next_line, lines: lines as u64 };
         self.next_line += body.lines;
         body
     }
@@ -211,10 +245,10 @@ impl<R: Read> Chunker<R> {
     fn skip_line(&mut self) -> io::Result<Piece> {
         loop {
             if let Some(end) = self.rest.iter().position(|byte| *byte == b'\n') {
-                self.rest.drain(..=end);
+                self.rest.take(end + 1);
                 break;
             }
-            self.rest.clear();
+            self.rest.truncate(0);
             self.fill(64 * 1024)?;
             if self.rest.is_empty() {
                 break;
@@ -318,6 +352,17 @@ mod tests {
             .collect();
         let max = LINES_MAX as u64;
         assert_eq!(lines, [(1, max), (max + 1, max), (2 * max + 1, 1)]);
+    }
+
+    #[test]
+    fn large_bodies_end_after_enough_lines_however_the_bytes_arrive() {
+        let input = [b"123456789\n".repeat(2 * LARGE_LINES), b"end".to_vec()].concat();
+        let first = 3 * LARGE_STEP_BYTES / 10;
+        let (one, other) = input.split_at(10 * first);
+        let expected = [body(one, 1, first as u64), body(other, first as u64 + 1, count_lines(other) as u64)];
+        for step in [70_001, usize::MAX] {
+            assert!(pieces(&input, LARGE_BODY_BYTES, step) == expected, "{step}");
+        }
     }
 
     #[test]

@@ -6,7 +6,9 @@
 use bytes::Bytes;
 use hourmark_client::{LineError, Receipt};
 use hourmark_readers as readers;
-use hourmark_readers::Layout;
+use hourmark_readers::{Layout, LeftOut, Rejections};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 /// So many bytes of lines always fit into one batch, because an event's line is longer than its bytes in a batch.
 pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
@@ -16,22 +18,43 @@ pub const LINES_BYTES_MAX: usize = hourmark_model::format::BATCH_BYTES_MAX;
 pub struct Encoded {
     /// The batch; empty if no line is an event.
     pub batch: Bytes,
+    /// How many records of each kind are not requests.
+    pub left_out: BTreeMap<LeftOut, u64>,
     lines: Bytes,
     layout: Layout,
     events: u64,
     rejected_lines: Vec<LineError>,
-    warnings: Vec<String>,
+    /// What may be wrong with the events.
+    pub warnings: Vec<String>,
 }
 
-/// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, or a single line.
+/// Encodes lines of up to [`LINES_BYTES_MAX`] bytes, a large body, or a single line.
 pub fn encode(lines: Bytes, layout: Layout) -> Encoded {
-    let readers::Encoded { batch, events, rejections } = layout.encode(&lines);
-    let rejected_lines = rejections.listed.iter().map(|&(line, reason)| LineError {
-        line,
-        code: reason.code().to_owned(),
-        message: rejections.message(line, reason),
-    });
-    Encoded { batch, lines, layout, events, rejected_lines: rejected_lines.collect(), warnings: rejections.warnings }
+    let (readers::Encoded { batch, events, rejections }, left_out) = layout.encode_counting(&lines);
+    let rejected_lines = list_rejected(&lines, &layout, &rejections);
+    Encoded { batch, left_out, lines, layout, events, rejected_lines, warnings: rejections.warnings }
+}
+
+/// Lists all rejected lines. A large body can have more than `rejections` lists, and is then parsed again from the last listed line on.
+fn list_rejected(mut lines: &[u8], layout: &Layout, rejections: &Rejections) -> Vec<LineError> {
+    let mut all = Vec::new();
+    let mut skipped = 0;
+    let mut rejections = Cow::Borrowed(rejections);
+    while let Some(&(last, _)) = rejections.listed.last() {
+        all.extend(rejections.listed.iter().map(|&(line, reason)| LineError {
+            line: skipped + line,
+            code: reason.code().to_owned(),
+            message: rejections.message(line, reason),
+        }));
+        if rejections.count == rejections.listed.len() as u64 {
+            break;
+        }
+        let end = memchr::memchr_iter(b'\n', lines).nth(last as usize - 1);
+        lines = &lines[end.map_or(lines.len(), |end| end + 1)..];
+        skipped += last;
+        rejections = Cow::Owned(layout.encode(lines).rejections);
+    }
+    all
 }
 
 impl Encoded {
@@ -130,6 +153,13 @@ mod tests {
         let encoded = encode("x\n\n".into());
         assert!(encoded.batch.is_empty());
         assert_eq!(encoded.without_events(), node(b"x\n\n", Format::Lines, 0));
+    }
+
+    #[test]
+    fn more_rejected_lines_than_a_reader_lists_are_all_listed() {
+        let count = readers::REJECTIONS_LISTED_MAX as u64 + 2;
+        let receipt = encode(format!("\n{}", "x\n".repeat(count as usize)).into()).without_events();
+        assert!(receipt.errors.iter().map(|error| error.line).eq(2..count + 2));
     }
 
     #[test]

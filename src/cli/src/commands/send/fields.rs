@@ -1,9 +1,9 @@
 //! The flags that say which fields of an input are meant. `send` and `erase --file` must be given the same.
 
 use crate::process::quoted;
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_model::zone::Zone;
-use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Plan, Unit};
+use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit};
 
 /// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -21,9 +21,15 @@ pub struct Fields {
     /// Field with the response time
     #[arg(long, value_name = "FIELD")]
     value: Option<String>,
+    /// Field with the route, path or URL
+    #[arg(long, value_name = "FIELD")]
+    route_field: Option<String>,
+    /// Field with the status
+    #[arg(long, value_name = "FIELD")]
+    status_field: Option<String>,
     /// For sampled events, the field with the number of requests that each event stands for
     #[arg(long, value_name = "FIELD")]
-    weight_field: Option<String>,
+    pub weight_field: Option<String>,
     /// Unit of the response time: s, ms, us or ns
     #[arg(long, value_name = "UNIT")]
     unit: Option<Unit>,
@@ -36,6 +42,15 @@ pub struct Fields {
     /// Decimal separator in numbers such as 1,234, if it cannot be detected: point or comma
     #[arg(long, value_name = "MARK")]
     decimal: Option<DecimalMark>,
+    /// The log_format of nginx or the LogFormat of Apache with which the log was written
+    #[arg(long, value_name = "FORMAT", allow_hyphen_values = true)]
+    log_format: Option<String>,
+    /// Start of a load test whose results have only offsets, such as those of hey: 2026-11-22T20:15:00Z
+    #[arg(long, value_name = "TIME", value_parser = start)]
+    start: Option<EventTime>,
+    /// Leave out the routes that match, such as '/health*' or 'OPTIONS *'. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<RoutePattern>,
     /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
     #[arg(long)]
     pub keep_going: bool,
@@ -45,11 +60,23 @@ fn app(text: &str) -> Result<String, String> {
     AppId::check(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
 
+fn start(text: &str) -> Result<EventTime, &'static str> {
+    Hour::parse_border(text).ok_or("expected a time with an offset, such as 2026-11-22T20:15:00Z")
+}
+
 impl Fields {
     /// Converts the flags to reader options. Error messages of the readers then name flags, not HTTP parameters.
-    pub fn mapping(&self) -> Mapping {
+    pub fn options(&self) -> Options {
         let Fields { app_field: app, fixed_app, time, value, unit, timezone, date_order, decimal, .. } = self.clone();
-        Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice: OptionStyle::Flags }
+        let voice = OptionStyle::Flags;
+        let mut options =
+            Options::from(Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice });
+        options.log_format.clone_from(&self.log_format);
+        options.start = self.start;
+        options.route.clone_from(&self.route_field);
+        options.status.clone_from(&self.status_field);
+        options.exclude.clone_from(&self.exclude);
+        options
     }
 
     /// Makes a plan read the weights, if a field for them is given.
@@ -65,6 +92,8 @@ impl Fields {
     }
 
     /// What another command needs to read the input alike, with a blank before it.
+    ///
+    /// `--follow` stores this text and compares it after a restart, so the text for the same flags must not change.
     pub fn flags(&self) -> String {
         let given = [
             ("app", self.app_field.clone()),
@@ -76,8 +105,37 @@ impl Fields {
             ("timezone", self.timezone.as_ref().map(Zone::to_string)),
             ("date-order", self.date_order.map(|order| order.to_string())),
             ("decimal", self.decimal.map(|mark| mark.to_string())),
+            ("route-field", self.route_field.clone()),
+            ("status-field", self.status_field.clone()),
+            ("log-format", self.log_format.clone()),
+            ("start", self.start.map(|time| time.to_string())),
         ];
-        let flags = given.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(&value?))));
+        let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
+        let flags = given
+            .into_iter()
+            .chain(excluded)
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(&value?))));
         flags.chain(self.keep_going.then(|| " --keep-going".to_owned())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        fields: Fields,
+    }
+
+    #[test]
+    fn printed_flags_give_the_same_options() {
+        let flags = " --app a --unit s --route-field r --status-field s --log-format %D \
+                     --start 2026-11-22T20:15:00.250Z --exclude /health --exclude /ping --keep-going";
+        let fields = Command::parse_from(flags.split(' ')).fields;
+        assert_eq!(fields.flags(), flags);
+        assert_eq!(fields.options().exclude.len(), 2);
     }
 }

@@ -1,7 +1,8 @@
 //! Sends one whole input: cuts it, keeps several requests in flight, and says how to go on after a failure.
 
 use super::Arguments;
-use super::chunk::{Body, Chunker, Piece};
+use super::chunk::{Body, Chunker, LARGE_BODY_BYTES, Piece};
+use super::contents::Contents;
 use super::input::Input;
 use super::ledger::Ledger;
 use super::pipe::Stop;
@@ -14,19 +15,19 @@ use crate::signals::Signals;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hourmark_client::{Error, LineError, Receipt};
-use hourmark_model::format::WEIGHTED_BATCH_BYTES_MAX;
 use hourmark_readers::Layout;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// What a rejected sequence number means if the producer is derived from the file's content.
 const SENT_BEFORE: &str = "was sent before with other options, and was not counted again.\n\
     If you have erased that import (`hourmark erase --file`), add --again. If that import failed midway, repeat it with the same \
-    --format, --body-bytes and field flags.";
+    --format, --body-bytes and field flags, and with the same version of Hourmark.";
 
 /// How long an interrupted run waits for responses if its input can be read again. They only make the totals more complete.
 const FILE_GRACE: Duration = Duration::from_secs(2);
@@ -40,6 +41,9 @@ pub enum Abort {
     Resumable(Failure),
     /// Resume flags would not help, and the message says what to do instead.
     Final(Failure),
+    /// The first large body was rejected, and nothing was counted. The input must be sent in the small bodies that all versions use, either
+    /// because it was sent in those before, or because a limit requires them.
+    NeedsSmallBodies,
 }
 
 impl From<Failure> for Abort {
@@ -59,7 +63,15 @@ struct Done {
     body: Body,
     /// Position in the input at the end of this body, in bytes.
     position: u64,
-    result: Result<Receipt, Error>,
+    /// `None` if the run failed before it was this body's turn.
+    result: Option<Result<(Receipt, Contents), Error>>,
+}
+
+/// Which bodies may be sent. Later ones are parsed meanwhile.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Turn {
+    last_piece: u64,
+    has_failed: bool,
 }
 
 /// Sends a whole input.
@@ -69,6 +81,12 @@ pub struct Flow<'a> {
     pub name: &'a str,
     /// Whether the producer comes from the file's content.
     pub is_of_content: bool,
+    /// Whether the input is long enough for large bodies, so that an earlier run may have used another size by default.
+    pub is_large_file: bool,
+    /// The amount of input in a request.
+    pub body_bytes: usize,
+    /// See [`Input::is_generated`].
+    pub is_generated: bool,
     /// Stops a live input. The lines that were read by then are still sent, because they cannot be read again.
     pub stop: Option<Stop>,
 }
@@ -84,17 +102,21 @@ impl Flow<'_> {
     ) -> Result<(), Abort> {
         let Input { lines, plan, uncounted_columns, position, .. } = input;
         let mut failure: Option<Abort> = None;
+        let turn = watch::Sender::new(Turn { last_piece: 0, has_failed: false });
         let mut in_flight = FuturesUnordered::new();
         // The first line of each request in flight.
         let mut pending = BTreeSet::new();
         let mut next_piece = 0;
-        let chunker = Chunker::new(lines, self.body_bytes(&plan.layout)).not_counting(uncounted_columns);
+        let chunker = Chunker::new(lines, self.body_bytes).not_counting(uncounted_columns);
         let mut idle = Some(chunker.cutting_before(&self.arguments.cuts));
         let mut reading: Option<BoxFuture<'static, Cut>> = None;
         let mut is_interrupted = self.stop.as_ref().is_some_and(Stop::is_set);
         let mut grace = pin!(self.grace());
+        let connections = self.arguments.connections();
         loop {
-            let has_room = in_flight.len() < self.connections(ledger) && ledger.may_begin(next_piece);
+            let now = Turn { last_piece: self.last_piece(ledger), has_failed: failure.is_some() };
+            turn.send_if_modified(|turn| std::mem::replace(turn, now) != now);
+            let has_room = in_flight.len() < connections && ledger.may_begin(next_piece);
             if has_room
                 && failure.is_none()
                 && let Some(chunker) = idle.take()
@@ -117,7 +139,8 @@ impl Flow<'_> {
                                     self.sender.progressed_at.set(Instant::now());
                                 }
                                 pending.insert(body.first_line);
-                                in_flight.push(self.send(number, body, &plan.layout, position.load(Ordering::Relaxed)));
+                                let position = position.load(Ordering::Relaxed);
+                                in_flight.push(self.send(number, body, &plan.layout, position, turn.subscribe()));
                             }
                             idle = Some(chunker);
                         }
@@ -162,12 +185,6 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// The size of the bodies. A batch with weights has a lower limit, and is smaller than its lines.
-    fn body_bytes(&self, layout: &Layout) -> usize {
-        let body_bytes = self.arguments.body_bytes;
-        if layout.has_weights() { body_bytes.min(WEIGHTED_BATCH_BYTES_MAX) } else { body_bytes }
-    }
-
     /// Completes when an interrupted run should stop waiting for responses. The time starts when this is first polled.
     async fn grace(&self) {
         if self.stop.is_some() {
@@ -187,10 +204,21 @@ impl Flow<'_> {
         Failure::new(Exit::Failed, message).into()
     }
 
-    /// The first events of a file go alone. If the file was sent before in other bodies, they are refused before any other can count.
-    fn connections(&self, ledger: &Ledger) -> usize {
-        let is_first = self.is_of_content && ledger.totals.accepted + ledger.totals.duplicate == 0;
-        if is_first { 1 } else { self.arguments.connections.into() }
+    /// Whether the bodies are large although the user has not asked for that.
+    fn has_chosen_large_bodies(&self) -> bool {
+        self.body_bytes == LARGE_BODY_BYTES && self.arguments.body_bytes.is_none()
+    }
+
+    /// The last piece that may be sent now.
+    ///
+    /// The first events of a file go alone. If the file was sent before in other bodies, they are rejected before any other can count.
+    /// Another version may cut generated lines differently from any body on, so these go one by one for as long as they are duplicates.
+    fn last_piece(&self, ledger: &Ledger) -> u64 {
+        let is_first = ledger.totals.accepted + ledger.totals.duplicate == 0;
+        let may_repeat = self.is_of_content || self.arguments.producer.is_some();
+        let is_alone = (is_first && (may_repeat || self.is_large_file))
+            || (self.is_generated && may_repeat && ledger.totals.accepted == 0);
+        if is_alone { ledger.first_open() } else { u64::MAX }
     }
 
     fn cut(&self, mut chunker: Lines) -> BoxFuture<'static, Cut> {
@@ -204,9 +232,27 @@ impl Flow<'_> {
         })
     }
 
-    async fn send(&self, piece: u64, body: Body, layout: &Layout, position: u64) -> Done {
-        let result = self.sender.send(piece, body.bytes.clone(), layout).await;
-        Done { piece, body, position, result }
+    async fn send(
+        &self,
+        piece: u64,
+        body: Body,
+        layout: &Layout,
+        position: u64,
+        mut turn: watch::Receiver<Turn>,
+    ) -> Done {
+        let (prepared, contents) = self.sender.prepare_counting(body.bytes.clone(), layout).await;
+        let is_its_turn = turn
+            .wait_for(|turn| piece <= turn.last_piece || turn.has_failed)
+            .await
+            .is_ok_and(|turn| piece <= turn.last_piece);
+        if !is_its_turn {
+            return Done { piece, body, position, result: None };
+        }
+        let result = self.sender.send(piece, prepared, layout).await.map(|receipt| {
+            let contents = contents.without_rejected(&receipt, &body.bytes, layout);
+            (receipt, contents)
+        });
+        Done { piece, body, position, result: Some(result) }
     }
 
     /// Numbers a new piece. Returns the body to send, or nothing if it is skipped.
@@ -228,7 +274,7 @@ impl Flow<'_> {
             *next = (*next).max(*resume_at);
         }
         let number = std::mem::replace(next, *next + 1);
-        ledger.cut(number, piece.first_line()..chunker.next_line(), chunker.is_cut_by_time());
+        ledger.cut(number, piece.first_line()..chunker.next_line(), chunker.is_cut_by_time() || self.is_generated);
         let piece = match lines {
             Some(selected) => selected.lines.select(piece),
             None => Some(piece),
@@ -253,10 +299,18 @@ impl Flow<'_> {
         report: &mut Report,
     ) -> Result<(), Abort> {
         let error = match result {
-            Ok(receipt) => return Ok(report.answered(piece, &body, receipt, position, ledger)?),
-            Err(error) => error,
+            None => return Ok(()),
+            Some(Ok((receipt, contents))) => {
+                report.contents.add(contents);
+                return Ok(report.answered(piece, &body, receipt, position, ledger)?);
+            }
+            Some(Err(error)) => error,
         };
         let is_sequence_rejected = matches!(&error, Error::Refused(response) if response.code.starts_with("sequence_"));
+        let is_too_large = matches!(&error, Error::Refused(response) if response.status == 413);
+        if (is_sequence_rejected || is_too_large) && piece == 0 && self.has_chosen_large_bodies() {
+            return Err(Abort::NeedsSmallBodies);
+        }
         if is_sequence_rejected && self.is_of_content {
             return Err(Abort::Final(Failure::new(Exit::Failed, format!("{} {SENT_BEFORE}", self.name))));
         }
@@ -268,8 +322,15 @@ impl Flow<'_> {
         let Failure { exit, message } = match error {
             Error::Unavailable { .. } | Error::Unreachable { .. } => error.into(),
             _ if is_sequence_rejected => {
-                let hint = "This producer ID was already used for other requests. Pass a new --producer.";
+                let hint = "This producer ID was already used for other requests. Pass a new --producer. If that run had the \
+                            same input, a new ID would count events twice: use its version of Hourmark and its --body-bytes \
+                            instead. A large file without --producer is sent with --body-bytes 16MiB.";
                 Failure::new(Exit::Failed, format!("{error}\n{hint}"))
+            }
+            _ if is_too_large && self.body_bytes == LARGE_BODY_BYTES => {
+                let hint =
+                    "Undo the import with `hourmark erase --file`, and send the file with --again --body-bytes 1MiB.";
+                return Err(Abort::Final(Failure::new(Exit::Failed, format!("{}: {error}\n{hint}", self.name))));
             }
             // Not [`Exit::Usage`]: no flag is wrong if a node rejects events.
             _ => Failure::new(Exit::Failed, error.to_string()),
@@ -296,10 +357,10 @@ impl Flow<'_> {
 
     /// The flags with which the same input makes the same requests. `resume`: those that say from which one on.
     pub fn same_requests(&self, resume: &str) -> String {
-        let format = if self.arguments.body_format == BodyFormat::Binary { " --format binary" } else { "" };
+        let format = if self.arguments.body_format == Some(BodyFormat::Binary) { " --format binary" } else { "" };
         let lines =
             self.arguments.lines.as_ref().map_or(String::new(), |lines| format!(" --lines {}", quoted(&lines.text)));
         let producer = quoted(&self.sender.producer);
-        format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.arguments.body_bytes)
+        format!("--producer {producer}{resume} --body-bytes {}{format}{lines}", self.body_bytes)
     }
 }

@@ -6,7 +6,7 @@ use super::pipe::{Stop, is_stop};
 use super::source::Source;
 use crate::failure::{Exit, Failure};
 use crate::process::{quoted, tell};
-use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan, recognise};
+use hourmark_readers::{ColumnsChange, DetectError, HEAD_BYTES, PARQUET_MAGIC, Plan};
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
@@ -90,6 +90,13 @@ pub fn waiting(recognised: &Result<Plan, DetectError>, name: &str, lines: usize)
 impl Input {
     /// Opens a file, or stdin for `None` and `-`, and says what it is taken for. A pipe is live if there is a `stop`.
     pub fn open(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
+        let input = Input::open_quietly(path, fields, stop)?;
+        input.plan.describe().into_iter().for_each(|what| tell(format_args!("reading {} as {what}", name_of(path))));
+        Ok(input)
+    }
+
+    /// Like [`Input::open`], without the message.
+    pub fn open_quietly(path: Option<&Path>, fields: &Fields, stop: Option<Stop>) -> Result<Input, Failure> {
         let name = name_of(path);
         let source = Source::open_until(path, stop);
         let Source { mut reader, position, length, is_compressed } =
@@ -113,7 +120,6 @@ impl Input {
             (plan.lines(Cursor::new(head).chain(reader)), plan)
         };
         let plan = fields.weighted(plan);
-        plan.describe().into_iter().for_each(|what| tell(format_args!("reading {name} as {what}")));
         let change = Arc::<OnceLock<ColumnsChange>>::default();
         Ok(Input {
             lines: Box::new(UntilChange(lines, change.clone())),
@@ -124,11 +130,18 @@ impl Input {
             change,
         })
     }
+
+    /// Whether `lines` are generated from a document, such as a trace. Their lengths differ between versions, so the versions cut the
+    /// same input into different requests.
+    pub fn is_generated(&self) -> bool {
+        let is_document = |name: &&str| self.plan.name.contains(name);
+        !self.plan.is_by_lines() && ["spans", "HAR", "JMeter", "Gatling"].iter().any(is_document)
+    }
 }
 
 /// Reads the head of an input. That of a live one ends with its first event whose fields are clear.
 fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(Vec<u8>, Result<Plan, DetectError>)> {
-    let (mapping, mut head, mut tried, mut has_told) = (fields.mapping(), Vec::new(), 0, false);
+    let (options, mut head, mut tried, mut has_told) = (fields.options(), Vec::new(), 0, false);
     loop {
         let missing = HEAD_BYTES - head.len();
         let (is_last, is_whole) = match reader.take(missing as u64).read_to_end(&mut head) {
@@ -139,7 +152,7 @@ fn read_head(reader: &mut dyn Read, name: &str, fields: &Fields) -> io::Result<(
             Err(_) => (false, false),
         };
         tried = head.len();
-        let (recognised, lines) = (recognise(&head, is_whole, &mapping), memchr::memchr_iter(b'\n', &head).count());
+        let (recognised, lines) = (options.recognise(&head, is_whole), memchr::memchr_iter(b'\n', &head).count());
         match &recognised {
             _ if is_last => {}
             Ok(plan) if plan.has_event && (plan.vague.is_none() || lines >= LINES_WITHOUT_EVENT_MAX) => {}

@@ -3,7 +3,7 @@
 use super::fields::Fields;
 use super::parquet_depth;
 use hourmark_model::domain::EventTime;
-use hourmark_readers::{DetectError, HEAD_BYTES, Plan, recognise_parquet_rows};
+use hourmark_readers::{DetectError, HEAD_BYTES, Plan};
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
 use parquet::data_type::DataType;
@@ -88,7 +88,7 @@ impl Rows {
     pub fn recognise(mut self, fields: &Fields) -> io::Result<(Rows, Result<Plan, DetectError>)> {
         let mut head = Vec::new();
         (&mut self).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-        let recognised = recognise_parquet_rows(&head, head.len() < HEAD_BYTES, &fields.mapping());
+        let recognised = fields.options().recognise_parquet_rows(&head, head.len() < HEAD_BYTES);
         let layout = recognised.as_ref().ok().map(|plan| fields.weighted(plan.clone()).layout);
         let mut rows = Rows::of(self.file, |column| layout.as_ref().is_none_or(|layout| layout.uses(column)));
         let is_optional = |column| layout.as_ref().is_some_and(|layout| layout.is_optional(column));
@@ -279,7 +279,7 @@ mod tests {
             let names: Vec<String> = (3..columns).map(|column| format!("c{column}")).collect();
             let cells = ",".repeat(names.len());
             let table = format!("app,time,latency_ms,{}\na,2026-03-01T10:00:00Z,1{cells}\n", names.join(","));
-            recognise_parquet_rows(table.as_bytes(), true, &Mapping::default()).is_ok()
+            hourmark_readers::recognise_parquet_rows(table.as_bytes(), true, &Mapping::default()).is_ok()
         };
         assert!(is_recognized(COLUMNS_MAX));
         assert!(!is_recognized(COLUMNS_MAX + 1));

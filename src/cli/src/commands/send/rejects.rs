@@ -49,7 +49,8 @@ impl Written {
         self.line(&serde_json::to_vec(&Reason { file, error }).expect("numbers and texts are always JSON"))
     }
 
-    fn line(&mut self, line: &[u8]) -> Outcome {
+    /// Writes the bytes and a line feed.
+    pub fn line(&mut self, line: &[u8]) -> Outcome {
         self.is_empty = false;
         let written = self.file.write_all(line).and_then(|()| self.file.write_all(b"\n"));
         written.map_err(|error| self.failure(&error))

@@ -2,6 +2,7 @@
 
 use super::advice::RUNS_MAX;
 use super::chunk::Body;
+use super::contents::Contents;
 use super::ledger::{Ledger, Totals};
 use super::lines::Lines;
 use super::rejects::{RejectedLines, Written};
@@ -17,13 +18,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How many rejected lines are shown on a terminal; more would push everything else off the screen.
-const SHOWN_MAX: u64 = 20;
+pub const SHOWN_MAX: u64 = 20;
 
 /// Why a well-formed event is rejected by a node's clock or the retention.
 const FOR_TIME: [Reason; 3] = [Reason::TimestampInFuture, Reason::TimestampOutOfRange, Reason::Expired];
 
 /// Prints progress, warnings and rejected lines.
 pub struct Report {
+    /// What the acknowledged bodies of all inputs contained.
+    pub contents: Contents,
     bar: ProgressBar,
     is_terminal: bool,
     started: Instant,
@@ -56,6 +59,7 @@ impl Report {
     /// Starts the report, with the files of `--rejects` and `--rejected-lines`.
     pub fn new(reasons: Option<Written>, as_they_were: Option<Written>) -> Report {
         Report {
+            contents: Contents::default(),
             bar: ProgressBar::hidden(),
             is_terminal: std::io::stderr().is_terminal(),
             started: Instant::now(),
@@ -184,7 +188,8 @@ fn rate(events: u64, elapsed: Duration) -> f64 {
     if events == 0 { 0.0 } else { events as f64 / elapsed.as_secs_f64().max(0.001) }
 }
 
-fn bar(length: Option<u64>) -> ProgressBar {
+/// Returns the progress bar for an input of `length` bytes, or a spinner if the length is unknown.
+pub fn bar(length: Option<u64>) -> ProgressBar {
     let (bar, template) = match length {
         Some(length) => (ProgressBar::new(length), "{bar:30} {percent:>3} %  {bytes}/{total_bytes}  {msg}  {eta} left"),
         None => (ProgressBar::new_spinner(), "{spinner} {bytes}  {msg}"),

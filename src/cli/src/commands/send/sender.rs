@@ -1,6 +1,7 @@
 //! Makes a request of some lines, sends it, and gives the receipt for the lines.
 
 use super::chunk::LINES_MAX;
+use super::contents::Contents;
 use super::encode::{Encoded, encode};
 use crate::body_format::BodyFormat;
 use crate::process::tell;
@@ -13,6 +14,9 @@ use std::cell::Cell;
 use std::io::{self, Write as _};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// How the readers' warnings about left-out records go on after the name of the record.
+const LEFT_OUT_WARNING: &str = "s are left out: ";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Compression {
@@ -46,7 +50,14 @@ pub struct Prepared {
 impl Prepared {
     /// Encodes lines as a batch.
     pub fn batch(lines: Bytes, layout: Layout) -> Prepared {
-        let encoded = encode(lines, layout);
+        Prepared::of(encode(lines, layout))
+    }
+
+    fn lines(lines: Bytes) -> Prepared {
+        Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None }
+    }
+
+    fn of(encoded: Encoded) -> Prepared {
         Prepared { bytes: encoded.batch.clone(), format: BodyFormat::Binary, encoded: Some(encoded) }
     }
 
@@ -61,9 +72,31 @@ impl Prepared {
 }
 
 impl Sender<'_> {
-    /// Sends lines. The receipt is the same whether they go as they are or as a batch.
-    pub async fn send(&self, sequence: u64, lines: Bytes, layout: &Layout) -> Result<Receipt, Error> {
-        let mut prepared = self.prepare(lines, layout).await;
+    /// Makes the request for some lines.
+    pub async fn prepare(&self, lines: Bytes, layout: &Layout) -> Prepared {
+        if self.sends_lines(layout) {
+            return Prepared::lines(lines);
+        }
+        let layout = layout.clone();
+        self.tasks.in_turn(move || Prepared::batch(lines, layout)).await
+    }
+
+    /// Like [`Sender::prepare`], and counts what the lines contain.
+    pub async fn prepare_counting(&self, lines: Bytes, layout: &Layout) -> (Prepared, Contents) {
+        let sends_lines = self.sends_lines(layout);
+        let layout = layout.clone();
+        let prepare = move || {
+            let mut encoded = encode(lines.clone(), layout);
+            // The summary reports these with their counts.
+            encoded.warnings.retain(|warning| !warning.contains(LEFT_OUT_WARNING));
+            let contents = Contents::of(&encoded);
+            (if sends_lines { Prepared::lines(lines) } else { Prepared::of(encoded) }, contents)
+        };
+        self.tasks.in_turn(prepare).await
+    }
+
+    /// Sends prepared lines. The receipt is the same whether they go as they are or as a batch.
+    pub async fn send(&self, sequence: u64, mut prepared: Prepared, layout: &Layout) -> Result<Receipt, Error> {
         // Other layouts send an empty batch, too: its sequence tells a run with other bodies that the file was sent before.
         let receipt = match prepared.encoded.take_if(|encoded| encoded.batch.is_empty() && layout.is_usual()) {
             Some(encoded) => encoded.without_events(),
@@ -76,12 +109,8 @@ impl Sender<'_> {
         Ok(receipt)
     }
 
-    pub async fn prepare(&self, lines: Bytes, layout: &Layout) -> Prepared {
-        if layout.is_usual() && !layout.has_weights() && self.format == BodyFormat::Ndjson {
-            return Prepared { bytes: lines, format: BodyFormat::Ndjson, encoded: None };
-        }
-        let layout = layout.clone();
-        self.tasks.in_turn(move || Prepared::batch(lines, layout)).await
+    fn sends_lines(&self, layout: &Layout) -> bool {
+        layout.is_usual() && !layout.has_weights() && self.format == BodyFormat::Ndjson
     }
 
     pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {

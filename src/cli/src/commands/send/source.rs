@@ -5,13 +5,18 @@ use hourmark_readers::{Encoding, compression_of};
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// The bytes that tell a compression.
 const MAGIC_BYTES: usize = 4;
+
+/// The bytes that a thread reads and then hashes at a time. They fit into the cache of its core.
+const HASHED_BYTES: usize = 1 << 20;
 
 /// A stream of bytes.
 pub struct Source {
@@ -78,13 +83,49 @@ pub fn decompressed(mut raw: impl Read + Send + 'static) -> io::Result<(Box<dyn 
 }
 
 /// A hash of a file's bytes and of `more`.
+///
+/// Nothing can be sent before it is known. Hashing is sequential but reading is not, so two threads read alternate blocks and pass the
+/// hasher back and forth.
 pub fn fingerprint(path: &Path, more: &str) -> io::Result<u128> {
-    let (mut file, mut hasher, mut buffer) = (File::open(path)?, Xxh3Default::new(), vec![0; 256 << 10]);
-    while let count @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..count]);
-    }
+    let file = &File::open(path)?;
+    let (to_even, from_odd) = channel();
+    let (to_odd, from_even) = channel();
+    to_even.send(Xxh3Default::new()).expect("the receiver is still here");
+    let (even, odd) = std::thread::scope(|scope| {
+        let odd = scope.spawn(move || hash_alternate_blocks(file, 1, from_even, to_even));
+        (hash_alternate_blocks(file, 0, from_odd, to_odd), odd.join().expect("hashing does not panic"))
+    });
+    let mut hasher = even?.or(odd?).expect("one thread has reached the end of the file");
     hasher.update(more.as_bytes());
     Ok(hasher.digest128())
+}
+
+/// Hashes every other block from `first` on. Returns the hasher if the file ends in one of these blocks.
+fn hash_alternate_blocks(
+    file: &File,
+    first: u64,
+    from_other: Receiver<Xxh3Default>,
+    to_other: Sender<Xxh3Default>,
+) -> io::Result<Option<Xxh3Default>> {
+    let mut block = vec![0; HASHED_BYTES];
+    for number in (first..).step_by(2) {
+        let start = number * HASHED_BYTES as u64;
+        let mut length = 0;
+        while length < HASHED_BYTES
+            && let count @ 1.. = file.read_at(&mut block[length..], start + length as u64)?
+        {
+            length += count;
+        }
+        let Ok(mut hasher) = from_other.recv() else { break };
+        hasher.update(&block[..length]);
+        if length < HASHED_BYTES {
+            return Ok(Some(hasher));
+        }
+        if to_other.send(hasher).is_err() {
+            break;
+        }
+    }
+    Ok(None)
 }
 
 /// Counts the bytes that are read.
@@ -127,6 +168,18 @@ mod tests {
             assert_eq!(read(plain.to_vec()).unwrap(), plain);
             assert_eq!(read(gzip(plain)).unwrap(), plain);
             assert_eq!(read(zstd::encode_all(plain, 1).unwrap()).unwrap(), plain);
+        }
+    }
+
+    /// Clusters recognize files by this hash, also those that an older version has sent.
+    #[test]
+    fn the_fingerprint_is_the_hash_of_all_bytes_in_order() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let bytes: Vec<u8> = (0..=250).cycle().take(2 * HASHED_BYTES + 1).collect();
+        for length in [0, 7, HASHED_BYTES, HASHED_BYTES + 1, bytes.len()] {
+            std::fs::write(file.path(), &bytes[..length]).unwrap();
+            let expected = xxhash_rust::xxh3::xxh3_128(&[&bytes[..length], b"user".as_slice()].concat());
+            assert_eq!(fingerprint(file.path(), "user").unwrap(), expected, "{length}");
         }
     }
 

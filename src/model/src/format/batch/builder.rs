@@ -67,6 +67,7 @@ impl BatchBuilder {
     }
 
     /// Sets the optional fields of the event that was added last. There must be one (asserted).
+    #[inline]
     pub fn describe_last(&mut self, details: &Details<'_>) {
         let route = self.routes.number(details.method, details.route);
         let detail = Detail { route, outcome: details.outcome, weight: details.weight };

@@ -1,12 +1,16 @@
 //! Numbers for the routes of a batch.
 //!
-//! Naming a route takes several times as long as looking it up, and most requests repeat a few paths. So the first paths are remembered.
+//! Naming a route takes longer than looking it up, and many requests repeat a few paths. So the first paths are remembered, unless they
+//! turn out not to repeat, like the raw URLs of a log.
 
 use super::names::Names;
 use crate::domain::{ROUTE_BYTES_MAX, Route};
 
 /// Paths with IDs seldom repeat, so remembering more would only take memory.
 const PATHS_MAX: usize = 4096;
+
+/// Paths are no longer looked up when the new ones outnumber the repeated ones by this many. 1,000 routes in random order stay below it.
+const LEAD_MAX: usize = 512;
 
 /// Separates a method from its path. It does not occur in UTF-8.
 const SEPARATOR: u8 = 0xff;
@@ -19,6 +23,8 @@ pub struct Routes {
     paths: Names,
     /// The number of the route for each of `paths`.
     numbers: Vec<u32>,
+    /// How often one of `paths` was found.
+    hits: usize,
     /// Scratch memory for one of `paths`.
     path: Vec<u8>,
     /// Scratch memory for one of `names`.
@@ -29,7 +35,8 @@ impl Routes {
     /// Returns the number of a request's route, which is added if it is new; 0 if it has none.
     #[inline]
     pub fn number(&mut self, method: &str, path: &str) -> u32 {
-        if path.is_empty() || method.len() + path.len() > ROUTE_BYTES_MAX {
+        if path.is_empty() || self.numbers.len() >= self.hits + LEAD_MAX || method.len() + path.len() > ROUTE_BYTES_MAX
+        {
             return self.name_and_number(method, path);
         }
         self.path.clear();
@@ -37,6 +44,7 @@ impl Routes {
         self.path.push(SEPARATOR);
         self.path.extend_from_slice(path.as_bytes());
         if let Some(known) = self.paths.find(&self.path) {
+            self.hits += 1;
             return self.numbers[known as usize];
         }
         let number = self.name_and_number(method, path);
@@ -62,6 +70,7 @@ impl Routes {
         self.names.clear();
         self.paths.clear();
         self.numbers.clear();
+        self.hits = 0;
     }
 
     fn name_and_number(&mut self, method: &str, path: &str) -> u32 {

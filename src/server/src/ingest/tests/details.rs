@@ -70,3 +70,40 @@ async fn a_request_with_weights_has_a_lower_limit_and_is_told_to_split() {
     assert_eq!(seen.refusal(), (413, "too_large".to_owned()));
     assert!(seen.json()["detail"].as_str().unwrap().contains("with weights: split"), "{seen:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn parameters_name_the_route_and_the_status_and_exclude_routes() {
+    let site = Site::new();
+    let rows = ["/health", "/cart/7", "/ping/1"].map(|path| format!("a,1795346103,1,{path},503\n")).concat();
+    let path = "/v1/events?exclude=/health*&route_field=x&exclude=%2Fping%2F%7Bid%7D&status_field=y";
+    let seen = site.post_to(path, &[], format!("app,time,took_ms,x,y\n{rows}")).await;
+    assert_eq!(counts(&seen), (200, [1, 0, 0]));
+    assert!(seen.json()["warnings"][0].as_str().unwrap().contains("left out"), "{seen:?}");
+    assert_eq!(site.log.details(), [("/cart/{id}".to_owned(), Some(503), 1)]);
+
+    let seen = site.post_to("/v1/events?exclude=/cart/*", &[("Content-Type", LINES)], LINE).await;
+    assert_eq!(counts(&seen), (200, [0, 0, 0]), "also in the native format");
+    for query in ["start=soon".to_owned(), "exclude=a&".repeat(33), format!("log_format={}", "x".repeat(2049))] {
+        let seen = site.post_to(&format!("/v1/events?{query}"), &[], TABLE).await;
+        assert_eq!(seen.refusal(), (400, "bad_parameter".to_owned()), "{query}");
+    }
+}
+
+/// Older versions read neither routes nor statuses from an access log, and counted WebSockets as requests.
+#[tokio::test(start_paused = true)]
+async fn a_log_that_an_older_version_has_counted_never_counts_again() {
+    let line = |status| {
+        format!("::1 - - [22/Nov/2026:11:15:03 +0000] \"GET /a/7 HTTP/1.1\" {status} 5 \"-\" \"curl\" 0.001\n")
+    };
+    let old = |events: usize| {
+        batch(&"{\"app_id\":\"/a\",\"timestamp\":1795346103,\"response_time_ms\":1}\n".repeat(events), None)
+    };
+    let site = Site::new();
+    for (sequence, events) in [("1", 1), ("2", 2)] {
+        let headers = [("Content-Type", "application/vnd.hourmark.batch"), (PRODUCER, "p"), (SEQUENCE, sequence)];
+        assert_eq!(site.post(&headers, old(events)).await.status, StatusCode::OK);
+    }
+    assert_eq!(counts(&site.post(&[(PRODUCER, "p"), (SEQUENCE, "1")], line(500)).await), (200, [0, 1, 0]));
+    let seen = site.post(&[(PRODUCER, "p"), (SEQUENCE, "2")], line(200) + &line(101)).await;
+    assert_eq!(seen.refusal(), (409, "sequence_reused".to_owned()));
+}

@@ -8,7 +8,7 @@ use crate::commands::send::input::{LINES_WITHOUT_EVENT_MAX, plan_or_failure, wai
 use crate::failure::{Exit, Failure};
 use crate::process::tell;
 use bytes::Bytes;
-use hourmark_readers::{HEAD_BYTES, Mapping, Plan, recognise};
+use hourmark_readers::{HEAD_BYTES, Options, Plan};
 
 /// Bytes of a [`Sample`], unless it takes more to show the form.
 const SAMPLE_BYTES: usize = 8 << 10;
@@ -41,20 +41,20 @@ impl Forms<'_> {
         sample: &mut Sample,
     ) -> Result<Option<Plan>, Failure> {
         let (name, fields) = (file.path.display().to_string(), &self.arguments.fields);
-        let (mapping, flags) = (fields.mapping(), fields.flags());
+        let (options, flags) = (fields.options(), fields.flags());
         let read = file
             .bytes(header_at.unwrap_or(0), HEAD_BYTES)
             .map_err(|error| Failure::io(format!("reading {name}"), &error))?;
         let head = &read[read.iter().take_while(|byte| **byte == 0).count()..];
         let lines = memchr::memchr_iter(b'\n', head).count();
         let is_enough = lines >= LINES_WITHOUT_EVENT_MAX || read.len() == HEAD_BYTES;
-        let before = recognise(&sample.head, false, &mapping).ok().filter(|plan| plan.has_event && header_at.is_none());
+        let before = options.recognise(&sample.head, false).ok().filter(|plan| plan.has_event && header_at.is_none());
         // A rotated table may go on without a header, and after a hole the first lines may be out of reach.
         let fits = |plan: &Plan| (head.is_empty() && is_enough) || plan.layout.encode(head).events > 0;
-        let plan = match (before, recognise(head, false, &mapping)) {
+        let plan = match (before, options.recognise(head, false)) {
             (Some(plan), _) if !plan.layout.is_table() && sample.flags == flags => plan,
             (_, Ok(plan)) if (plan.has_event && (plan.vague.is_none() || is_enough)) || head.len() == HEAD_BYTES => {
-                *sample = Sample { head: showing(&plan, head, &mapping), flags };
+                *sample = Sample { head: showing(&plan, head, &options), flags };
                 plan
             }
             (Some(plan), _) if fits(&plan) => plan,
@@ -79,7 +79,7 @@ impl Forms<'_> {
         if let Some(what) = what.filter(|what| self.said.as_ref() != Some(what)) {
             tell(format_args!("reading {} as {what}", self.arguments.files[0].display()));
             let has_warned = self.said.as_ref().is_some_and(|said| said.contains(APP_FROM_PATH));
-            if mapping.app.is_none() && what.contains(APP_FROM_PATH) && !has_warned {
+            if options.mapping.app.is_none() && what.contains(APP_FROM_PATH) && !has_warned {
                 tell(APP_FROM_PATH_WARNING);
             }
             self.said = Some(what);
@@ -89,9 +89,9 @@ impl Forms<'_> {
 }
 
 /// A short start of `head` that leads to the same plan. The state is written twice for each request.
-fn showing(plan: &Plan, head: &[u8], mapping: &Mapping) -> Bytes {
+fn showing(plan: &Plan, head: &[u8], options: &Options) -> Bytes {
     let is_alike = |other: Plan| other.has_event && other.describe() == plan.describe();
     let mut starts =
         std::iter::successors(Some(SAMPLE_BYTES), |bytes| Some(2 * bytes)).map_while(|bytes| head.get(..bytes));
-    Bytes::copy_from_slice(starts.find(|start| recognise(start, false, mapping).is_ok_and(is_alike)).unwrap_or(head))
+    Bytes::copy_from_slice(starts.find(|start| options.recognise(start, false).is_ok_and(is_alike)).unwrap_or(head))
 }

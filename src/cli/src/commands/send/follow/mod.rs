@@ -89,7 +89,7 @@ pub async fn run(
     let missing = if log.exists() { "" } else { ", which does not exist yet" };
     tell(format_args!("following {}{missing}; the position is saved in {}", given.display(), store.path.display()));
     let generations = Generations::new(log, state.history.clone(), &state.tracks);
-    let sender = arguments.sender(client, state.producer.clone());
+    let sender = arguments.sender(client, state.producer.clone(), READ_BYTES);
     let mut follower =
         Follower { arguments, sender, store, state, generations, ledger, report, forms: Forms::new(arguments) };
     follower.save()?;

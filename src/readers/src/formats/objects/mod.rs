@@ -1,93 +1,120 @@
 //! Finds cells in lines of JSON objects. A field within another is named by its path, such as `data.tags.name`.
 
+mod paths;
+
+pub use crate::json::scalar;
+
 use crate::cells::record::{APP, CLOCK, Cells, TIME};
 use crate::cells::rules::{Detail, RowError};
-use crate::detect::columns::{COLUMNS_MAX, Choice, Column};
+use crate::detect::columns::{COLUMNS_MAX, Choice, Column, tool_of};
+use crate::detect::tools::Tool;
 use crate::optional::{Optional, OptionalField};
-use crate::{Field, Reason, syntax};
+use crate::{Field, LeftOut, Options, Reason, syntax};
+use paths::{DEPTH_MAX, Paths};
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How deep fields are looked for, and how long their paths may be. Each level parses the text of its object again.
-const DEPTH_MAX: usize = 6;
+/// The longest path that detection lists.
 const PATH_BYTES_MAX: usize = 256;
 
-/// The paths of the cells.
+/// Where the parts of an event are in a line.
 #[derive(Debug, Clone)]
 pub struct Objects {
-    paths: [Option<String>; 5],
-    pub weight_field: Option<String>,
+    /// The paths of the cells.
+    names: [Option<String>; 5],
+    paths: Paths<Target>,
+}
+
+/// What the value at a path is.
+#[derive(Debug, Clone, Copy)]
+enum Target {
+    Cell(usize),
+    Optional(OptionalField),
+    LeftOut(LeftOut),
 }
 
 impl Objects {
     pub fn new(columns: &[Column], choice: &Choice) -> Objects {
-        let paths = choice.columns.map(|column| column.map(|column| columns[column].name.clone()));
-        Objects { paths, weight_field: None }
+        let names = choice.columns.map(|column| column.map(|column| columns[column].name.clone()));
+        let mut paths = Paths::new();
+        for (place, name) in names.iter().enumerate() {
+            if let Some(name) = name {
+                paths.add(name, Target::Cell(place));
+            }
+        }
+        for (field, column) in &choice.optional {
+            paths.add(&columns[*column].name, Target::Optional(*field));
+        }
+        for (field, name) in &choice.unseen {
+            paths.add(name, Target::Optional(*field));
+        }
+        Objects { names, paths }
     }
 
-    /// The cells of a line. Sets its `optional` fields.
+    /// Reads the weight of each event from this field, instead of the one that the tool has for it.
+    pub fn use_weights(&mut self, path: &str) {
+        self.paths.retain(|target| !matches!(target, Target::Optional(OptionalField::Weight)));
+        if !self.names.iter().flatten().any(|cell| cell == path) {
+            self.paths.add(path, Target::Optional(OptionalField::Weight));
+        }
+    }
+
+    /// Leaves out the lines that have this field.
+    pub fn leave_out(&mut self, path: &str, kind: LeftOut) {
+        self.paths.add(path, Target::LeftOut(kind));
+    }
+
+    /// The cells of a line. Sets its `optional` fields. It allocates only for a needed value that has escapes.
+    #[inline]
     pub fn cells<'a>(
         &self,
         line: &'a [u8],
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Cells<'a>, RowError> {
-        let weight_field = self.weight_field.as_deref();
-        let mut found = Found { cells: Default::default(), repeated: None, weight_field, optional };
-        let paths = self.paths.each_ref().map(Option::as_deref);
-        if std::str::from_utf8(line).is_ok_and(|object| find(object, paths, 1, &mut found)) {
-            let Some(place) = found.repeated else { return Ok(found.cells.map(Option::unwrap_or_default)) };
-            let field = match place {
-                APP => Field::AppId,
-                TIME | CLOCK => Field::Timestamp,
-                _ => Field::ResponseTime,
-            };
-            let name = paths[place].unwrap_or_default();
-            return Err(detail.error(Reason::DuplicateField(field), || format!("{name} appears more than once")));
-        }
-        let reason = match std::str::from_utf8(line) {
-            Ok(json) if serde_json::from_str::<IgnoredAny>(json).is_ok() => Reason::NotAnObject,
-            Ok(_) => Reason::InvalidJson,
-            Err(_) => Reason::InvalidUtf8,
+        let mut values = [""; 5];
+        let mut repeated = None;
+        let mut each = |target: Target, value: &'a str| match target {
+            Target::Cell(place) if values[place].is_empty() => values[place] = value,
+            Target::Cell(place) => repeated = Some(place),
+            Target::Optional(field) => optional.set_json(field, value),
+            Target::LeftOut(kind) => optional.left_out = Some(kind),
         };
-        Err(detail.error(reason, || match syntax::explain(line) {
-            Some(why) => format!("the line is not valid JSON: {why}"),
-            None => reason.to_string(),
-        }))
+        if !std::str::from_utf8(line).is_ok_and(|object| self.paths.find(object, &mut each)) {
+            return Err(not_an_object(line, detail));
+        }
+        let Some(place) = repeated else { return Ok(values.map(cell)) };
+        let field = match place {
+            APP => Field::AppId,
+            TIME | CLOCK => Field::Timestamp,
+            _ => Field::ResponseTime,
+        };
+        let name = self.names[place].as_deref().unwrap_or_default();
+        Err(detail.error(Reason::DuplicateField(field), || format!("{name} appears more than once")))
     }
 }
 
-struct Found<'a, 'f> {
-    cells: [Option<Cow<'a, [u8]>>; 5],
-    repeated: Option<usize>,
-    weight_field: Option<&'f str>,
-    optional: &'f mut Optional<'a>,
+#[inline]
+fn cell(value: &str) -> Cow<'_, [u8]> {
+    match scalar(value) {
+        Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+        Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+    }
 }
 
-/// Looks for paths in an object; false if it is none.
-fn find<'a>(object: &'a str, paths: [Option<&str>; 5], depth: usize, found: &mut Found<'a, '_>) -> bool {
-    entries(object, &mut |name, value| {
-        let rests = paths.map(|path| path?.strip_prefix(name));
-        // A field that is the app, for example, is not also the route.
-        if depth == 1 && !rests.contains(&Some("")) {
-            read_optional(name, value, found.weight_field, found.optional);
-        }
-        for place in (0..rests.len()).filter(|place| rests[*place] == Some("")) {
-            let cell = match scalar(value) {
-                Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
-                Cow::Owned(text) => Cow::Owned(text.into_bytes()),
-            };
-            if found.cells[place].replace(cell).is_some() {
-                found.repeated = Some(place);
-            }
-        }
-        let within = rests.map(|rest| rest?.strip_prefix('.'));
-        if depth < DEPTH_MAX && within.iter().any(Option::is_some) {
-            find(value, within, depth + 1, found);
-        }
+#[cold]
+fn not_an_object(line: &[u8], detail: Detail) -> RowError {
+    let reason = match std::str::from_utf8(line) {
+        Ok(json) if serde_json::from_str::<IgnoredAny>(json).is_ok() => Reason::NotAnObject,
+        Ok(_) => Reason::InvalidJson,
+        Err(_) => Reason::InvalidUtf8,
+    };
+    detail.error(reason, || match syntax::explain(line) {
+        Some(why) => format!("the line is not valid JSON: {why}"),
+        None => reason.to_string(),
     })
 }
 
@@ -109,16 +136,6 @@ fn read_nested_weight<'a>(name: &str, value: &'a str, path: &str, depth: usize, 
     }
 }
 
-/// The text of a string, a number as it is written, nothing for all else.
-pub fn scalar(value: &str) -> Cow<'_, str> {
-    match value.as_bytes() {
-        [b'"', ..] if value.contains('\\') => Cow::Owned(serde_json::from_str(value).unwrap_or_default()),
-        [b'"', .., b'"'] => Cow::Borrowed(&value[1..value.len() - 1]),
-        [b'-' | b'0'..=b'9', ..] => Cow::Borrowed(value),
-        _ => Cow::Borrowed(""),
-    }
-}
-
 /// The fields that these lines have, in the order in which they first occur; `None` if no line is an object.
 pub fn columns<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>> {
     let (mut columns, mut numbers) = (Vec::<Column>::new(), BTreeMap::new());
@@ -137,6 +154,20 @@ pub fn columns<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Column>>
     };
     let objects = lines.filter_map(|line| std::str::from_utf8(line).ok()).filter(|line| leaves(line, "", 1, &mut add));
     (objects.count() > 0).then_some(columns)
+}
+
+/// The fields of the requests among these lines, and the tool that has written them; `None` if there are no fields.
+pub fn sample<'a>(
+    lines: impl Iterator<Item = &'a [u8]> + Clone,
+    options: &Options,
+) -> Option<(Vec<Column>, Option<&'static Tool<'static>>)> {
+    let all = columns(lines.clone()).filter(|all| !all.is_empty())?;
+    let tool = tool_of(&all);
+    // Other messages have fields that no request has, such as `err.name`.
+    let of_requests = tool
+        .filter(|tool| tool.has_messages && options.mapping.value.is_none())
+        .and_then(|tool| columns(lines.filter(|line| has_fields(line, &[[tool.value; 2]]))));
+    Some((of_requests.unwrap_or(all), tool))
 }
 
 /// Whether a line is an object that has all of these fields, each under one of its two names, in any case.
@@ -170,7 +201,9 @@ pub fn entries<'a>(object: &'a str, each: &mut dyn FnMut(&str, &'a str)) -> bool
 
 /// Calls `each` with the JSON of every element, if the text is an array.
 pub fn elements<'a>(array: &'a str, each: &mut dyn FnMut(&'a str)) {
-    let _ = serde_json::Deserializer::from_str(array).deserialize_seq(Each(&mut |_, element| each(element)));
+    if array.trim_ascii_start().starts_with('[') {
+        let _ = serde_json::Deserializer::from_str(array).deserialize_seq(Each(&mut |_, element| each(element)));
+    }
 }
 
 struct Each<'f, 'a>(&'f mut dyn FnMut(&str, &'a str));

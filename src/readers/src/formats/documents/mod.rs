@@ -1,0 +1,234 @@
+//! Reads JSON documents that have many requests: traces of OpenTelemetry, Zipkin and Jaeger, and browsers' HAR files.
+//!
+//! `JsonValues` cuts a document into records: resources, traces, spans or entries. The stage of this module makes one flat JSON line of
+//! each request in a record, so memory depends on the largest record and not on the file.
+
+mod har;
+mod queue;
+mod span;
+mod traces;
+
+use super::objects::{self, Objects};
+use crate::detect::columns::{Choice, Column, choose};
+use crate::mapping::Unit;
+use crate::optional::OptionalField;
+use crate::options::Options;
+use crate::stages::{HELD_BYTES_MAX, Stage, invalid};
+use crate::{LeftOut, json};
+use queue::{NESTED_FIELD, Queue};
+use span::Names;
+use std::io;
+
+/// The bytes at the start of an input in which the fields of its format are looked for.
+const START_BYTES: usize = 64 << 10;
+
+/// A format of documents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Document {
+    /// Also within the responses of Tempo and of Jaeger's API v3.
+    Otlp,
+    Zipkin,
+    /// A response of Jaeger's query API, with the traces under `data`.
+    Jaeger,
+    /// Jaeger's traces without a response around them.
+    JaegerTraces,
+    Har,
+}
+
+/// Returns the format of the document that begins with `start`, if it is one.
+pub fn recognise(start: &[u8]) -> Option<Document> {
+    if !matches!(start.first(), Some(b'{' | b'[')) {
+        return None;
+    }
+    let paths = first_paths(&start[..start.len().min(START_BYTES)]);
+    let has = |wanted: &str| paths.iter().any(|path| path == wanted);
+    let has_any = |wanted: &[&str]| wanted.iter().any(|path| has(path));
+    let is_otlp = |path: &String| {
+        let path = path.strip_prefix("result.").or(path.strip_prefix("trace.")).unwrap_or(path);
+        matches!(
+            path,
+            "resourceSpans" | "resource_spans" | "batches.scopeSpans" | "batches.instrumentationLibrarySpans"
+        )
+    };
+    // A collector may write all its signals to one file.
+    let is_mixed = has_any(&["resourceMetrics", "resourceLogs"]) || start.starts_with(b"{}");
+    if paths.iter().any(is_otlp) || (is_mixed && memchr::memmem::find(start, b"{\"resourceSpans\"").is_some()) {
+        Some(Document::Otlp)
+    } else if has("data.spans.operationName") {
+        Some(Document::Jaeger)
+    } else if has("spans.operationName") && has("spans.spanID") {
+        Some(Document::JaegerTraces)
+    } else if has("traceId") && has("id") && has_any(&["localEndpoint", "remoteEndpoint"]) {
+        Some(Document::Zipkin)
+    } else if has("log.entries") || (has("log.version") && has("log.creator")) {
+        Some(Document::Har)
+    } else {
+        None
+    }
+}
+
+/// The paths of the fields in the first value of a text, which may be cut short. Arrays add nothing to a path.
+fn first_paths(text: &[u8]) -> Vec<String> {
+    const DEPTH_MAX: usize = 3;
+    const NAME_BYTES_MAX: usize = 32;
+    // The current name in each open object.
+    let mut names: Vec<&[u8]> = Vec::new();
+    let (mut paths, mut at) = (Vec::new(), 0);
+    while let Some(byte) = text.get(at) {
+        let mut end = at + 1;
+        match byte {
+            b'{' => names.push(b""),
+            b'}' if names.len() <= 1 => break,
+            b'}' => names.truncate(names.len() - 1),
+            b'"' => {
+                let Some(string_end) = json::value(text, at) else { break };
+                end = string_end;
+                let is_name = text[end..].trim_ascii_start().starts_with(b":");
+                if is_name && let Some(name) = names.last_mut() {
+                    *name = &text[at + 1..(end - 1).min(at + 1 + NAME_BYTES_MAX)];
+                    if names.len() <= DEPTH_MAX {
+                        paths.push(String::from_utf8_lossy(&names.join(&b'.')).into_owned());
+                    }
+                }
+            }
+            _ => {}
+        }
+        at = end;
+    }
+    paths
+}
+
+impl Document {
+    /// What people call it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Document::Otlp => "OTLP spans",
+            Document::Zipkin => "Zipkin spans",
+            Document::Jaeger | Document::JaegerTraces => "Jaeger spans",
+            Document::Har => "HAR",
+        }
+    }
+
+    /// Whether its records are in arrays within the objects at the top.
+    pub fn opens_envelopes(self) -> bool {
+        !matches!(self, Document::Zipkin | Document::JaegerTraces)
+    }
+
+    /// The stage that makes a line of each request. Its input has one record a line.
+    pub fn stage(self) -> Box<dyn Stage> {
+        Box::new(Requests { document: self, searched: 0, queue: Queue::default() })
+    }
+
+    /// Chooses the fields of the stage's lines. `lines` are the first of them; there may be none.
+    pub fn fields<'a>(
+        self,
+        lines: impl Iterator<Item = &'a [u8]>,
+        options: &Options,
+    ) -> Result<(Objects, Choice), String> {
+        let (Names { app, name, time, value }, unit) = self.names();
+        let (optional, left_out) = match self {
+            Document::Har => (har::OPTIONAL_FIELDS, (har::WEBSOCKET_FIELD, LeftOut::WebSocket)),
+            _ => (span::OPTIONAL_FIELDS, (NESTED_FIELD, LeftOut::NestedSpan)),
+        };
+        let mut options = options.clone();
+        let mapping = &mut options.mapping;
+        if mapping.fixed_app.is_none() {
+            mapping.app.get_or_insert_with(|| app.to_owned());
+        }
+        mapping.time.get_or_insert_with(|| time.to_owned());
+        if mapping.value.get_or_insert_with(|| value.to_owned()).eq_ignore_ascii_case(value) {
+            mapping.unit.get_or_insert(unit);
+        }
+        let mut columns = objects::columns(lines).unwrap_or_default();
+        // Without a request in the first lines, any name may be that of an attribute.
+        let is_open = !columns.iter().any(|column| column.name == value);
+        let given =
+            [&options.mapping.app, &options.mapping.time, &options.mapping.value, &options.route, &options.status];
+        let given = given.into_iter().filter_map(Option::as_deref).filter(|_| is_open);
+        let mut column_of = |name: &str| {
+            columns.iter().position(|column| column.name.eq_ignore_ascii_case(name)).unwrap_or_else(|| {
+                columns.push(Column::new(name.to_owned(), String::new()));
+                columns.len() - 1
+            })
+        };
+        let defaults = optional.map(|(field, name)| (field, column_of(name)));
+        for name in [app, name, time, value].into_iter().chain(given) {
+            column_of(name);
+        }
+        let mut choice = choose(&columns, None, &options)?;
+        let is_given = |field: OptionalField| match field {
+            OptionalField::Route | OptionalField::Request => options.route.is_some(),
+            OptionalField::Status => options.status.is_some(),
+            _ => false,
+        };
+        choice.optional.retain(|(field, _)| is_given(*field));
+        choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));
+        choice.unseen.clear();
+        let mut objects = Objects::new(&columns, &choice);
+        objects.leave_out(left_out.0, left_out.1);
+        Ok((objects, choice))
+    }
+
+    fn names(self) -> (Names, Unit) {
+        match self {
+            Document::Otlp => (traces::OTLP, Unit::Nanoseconds),
+            Document::Zipkin => (traces::ZIPKIN, Unit::Microseconds),
+            Document::Jaeger | Document::JaegerTraces => (traces::JAEGER, Unit::Microseconds),
+            Document::Har => (har::NAMES, Unit::Milliseconds),
+        }
+    }
+}
+
+struct Requests {
+    document: Document,
+    /// Bytes at the start of the input that are known not to end a record.
+    searched: usize,
+    queue: Queue,
+}
+
+impl Requests {
+    fn read(&mut self, record: &[u8], out: &mut Vec<u8>) {
+        let queue = &mut self.queue;
+        let is_read = std::str::from_utf8(record).is_ok_and(|record| match self.document {
+            Document::Otlp => traces::otlp(record, queue, out),
+            Document::Zipkin => traces::zipkin(record, queue, out),
+            Document::Jaeger | Document::JaegerTraces => traces::jaeger(record, queue, out),
+            Document::Har => har::entry(record, out),
+        });
+        if !is_read {
+            // It is rejected as the line that it is.
+            queue.push(record.to_vec(), None, out);
+        }
+    }
+}
+
+impl Stage for Requests {
+    fn step(&mut self, input: &[u8], is_end: bool, out: &mut Vec<u8>) -> io::Result<usize> {
+        let searched = self.searched;
+        let mut used = usize::from(input.starts_with(b"\n"));
+        for end in memchr::memchr_iter(b'\n', &input[searched..]).map(|end| searched + end) {
+            if end > used {
+                self.read(&input[used..end], out);
+            }
+            if out.len() > HELD_BYTES_MAX {
+                return Err(invalid("a resource or trace has more than 64 MiB of spans; export smaller documents"));
+            }
+            used = end + 1;
+        }
+        if is_end {
+            self.queue.flush(out);
+        }
+        if !self.queue.is_empty() {
+            // A stage is told to give up only while it has left a whole line unused, so the last line end stays.
+            used = used.saturating_sub(1);
+        }
+        self.searched = input.len() - used;
+        Ok(used)
+    }
+
+    fn give_up(&mut self, lines: &[u8], out: &mut Vec<u8>) -> io::Result<usize> {
+        self.queue.flush(out);
+        self.searched = 0;
+        Ok(lines.len())
+    }
+}

@@ -1,0 +1,116 @@
+//! A span of any format, and the line that is written for it.
+
+use super::queue::{Keys, NESTED_FIELD, Queue};
+use crate::formats::objects::{entries, scalar};
+use crate::optional::OptionalField;
+use crate::spans::{Attributes, Kind, server_key};
+use crate::stages::{HELD_BYTES_MAX, put_json_string};
+use std::borrow::Cow;
+
+/// The names of the optional fields in a line. The prefix keeps them apart from attributes.
+pub const OPTIONAL_FIELDS: [(OptionalField, &str); 4] = [
+    (OptionalField::Route, "span.route"),
+    (OptionalField::Method, "span.method"),
+    (OptionalField::Status, "span.status"),
+    (OptionalField::Error, "span.error"),
+];
+
+/// The names of the main fields in the lines of a format. Users can pass them as options, so they are those of the format.
+#[derive(Debug, Clone, Copy)]
+pub struct Names {
+    pub app: &'static str,
+    pub name: &'static str,
+    pub time: &'static str,
+    pub value: &'static str,
+}
+
+/// The keys and values of attributes or tags.
+pub type Pairs<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
+
+/// A span that is a request.
+pub struct Span<'a> {
+    pub service: &'a str,
+    pub name: Cow<'a, str>,
+    pub kind: Kind,
+    /// The IDs of the trace, the span and its parent; empty if unknown.
+    pub ids: [&'a str; 3],
+    /// In the unit of the format, like `duration`.
+    pub start: Option<i128>,
+    pub duration: Option<i128>,
+    pub has_error_status: bool,
+    pub attributes: Pairs<'a>,
+}
+
+impl Span<'_> {
+    /// Adds its line to the queue.
+    pub fn write(&self, names: Names, queue: &mut Queue, out: &mut Vec<u8>) {
+        if out.len() > HELD_BYTES_MAX {
+            return;
+        }
+        let mut attributes = Attributes::default();
+        for (key, value) in &self.attributes {
+            attributes.set_text(key, value);
+        }
+        if self.has_error_status {
+            attributes.set_failed();
+        }
+        let request = attributes.request(&self.name);
+        let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
+        let [route, method, status, error] = OPTIONAL_FIELDS.map(|(_, name)| name);
+        let own: [(&str, &str); 8] = [
+            (names.app, self.service),
+            (names.name, &self.name),
+            (names.time, &number(self.start)),
+            (names.value, &number(self.duration)),
+            (route, &request.route.concat()),
+            (method, request.method),
+            (status, &number(request.status.map(i128::from))),
+            (error, if request.has_failed { "true" } else { "false" }),
+        ];
+        let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
+        let others = others.filter(|(key, _)| *key != NESTED_FIELD && own.iter().all(|(name, _)| name != key));
+        let mut line = Vec::with_capacity(512);
+        put_object(&mut line, own.into_iter().chain(others));
+        queue.push(line, self.keys(), out);
+    }
+
+    fn keys(&self) -> Option<Keys> {
+        let [trace, own, parent] = self.ids;
+        let key = |id: &str| server_key(self.service, trace.as_bytes(), id.as_bytes());
+        let has_parent = !parent.is_empty() && parent != own;
+        (self.kind == Kind::Server && !own.is_empty())
+            .then(|| Keys { own: key(own), parent: has_parent.then(|| key(parent)) })
+    }
+}
+
+/// Appends an object of strings.
+pub fn put_object<'a>(out: &mut Vec<u8>, fields: impl IntoIterator<Item = (&'a str, &'a str)>) {
+    out.push(b'{');
+    for (number, (name, value)) in fields.into_iter().enumerate() {
+        if number > 0 {
+            out.push(b',');
+        }
+        put_json_string(out, name);
+        out.push(b':');
+        put_json_string(out, value);
+    }
+    out.push(b'}');
+}
+
+/// The JSON of the fields with these names, in any case and also with underscores. Empty for one that is absent, and for all if the text
+/// is not a valid object.
+pub fn fields<'a, const N: usize>(object: &'a str, names: [&str; N]) -> [&'a str; N] {
+    let mut found = [""; N];
+    let is_object = entries(object, &mut |name, value| {
+        let letters = || name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase());
+        if let Some(place) = names.iter().position(|wanted| letters().eq(wanted.bytes())) {
+            found[place] = value;
+        }
+    });
+    if is_object { found } else { [""; N] }
+}
+
+/// Like [`scalar`], and the text of a boolean.
+pub fn text_of(value: &str) -> Cow<'_, str> {
+    if matches!(value, "true" | "false") { Cow::Borrowed(value) } else { scalar(value) }
+}

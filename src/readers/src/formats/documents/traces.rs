@@ -1,0 +1,208 @@
+//! Finds the spans in the records of OTLP, Zipkin v2 and Jaeger. Each function returns false for a record that is not of its format.
+
+use super::queue::Queue;
+use super::span::{Names, Pairs, Span, fields, text_of};
+use crate::formats::objects::{elements, entries, scalar};
+use crate::spans::{Kind, UNKNOWN_SERVICE};
+use hourmark_model::domain::APP_ID_BYTES_MAX;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+pub const OTLP: Names = Names { app: "service.name", name: "name", time: "startTimeUnixNano", value: "duration_ns" };
+pub const ZIPKIN: Names =
+    Names { app: "localEndpoint.serviceName", name: "name", time: "timestamp", value: "duration" };
+pub const JAEGER: Names = Names { app: "serviceName", name: "operationName", time: "startTime", value: "duration" };
+
+/// Reads a resource with its spans, or a whole document. Metrics, logs and empty documents are skipped.
+pub fn otlp(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
+    let [resource, scopes, libraries, resources, batches, others @ ..] = fields(
+        record,
+        [
+            "resource",
+            "scopespans",
+            "instrumentationlibraryspans",
+            "resourcespans",
+            "batches",
+            "result",
+            "trace",
+            "scopemetrics",
+            "scopelogs",
+            "resourcemetrics",
+            "resourcelogs",
+        ],
+    );
+    otlp_resource(resource, [scopes, libraries], queue, out);
+    for list in [resources, batches] {
+        elements(list, &mut |element| {
+            let [resource, scopes, libraries] =
+                fields(element, ["resource", "scopespans", "instrumentationlibraryspans"]);
+            otlp_resource(resource, [scopes, libraries], queue, out);
+        });
+    }
+    // A response with spans is opened before it gets here, unless it follows a truncated one.
+    let [result, trace, signals @ ..] = others;
+    let is_empty = |wrapper: &str| !wrapper.is_empty() && !wrapper.contains("\"spans\"");
+    let known = [resource, scopes, libraries, resources, batches];
+    record == "{}" || is_empty(result) || is_empty(trace) || known.iter().chain(&signals).any(|json| !json.is_empty())
+}
+
+fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out: &mut Vec<u8>) {
+    let attributes = otlp_attributes(fields(resource, ["attributes"])[0]);
+    let service = service(attributes.iter().rfind(|(key, _)| key == "service.name").map(|(_, name)| &**name));
+    for scopes in scope_lists {
+        elements(scopes, &mut |scope| {
+            elements(fields(scope, ["spans"])[0], &mut |span| otlp_span(span, &service, queue, out));
+        });
+    }
+}
+
+fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
+    let [name, kind, trace, own, parent, start, end, status, attributes] = fields(
+        span,
+        [
+            "name",
+            "kind",
+            "traceid",
+            "spanid",
+            "parentspanid",
+            "starttimeunixnano",
+            "endtimeunixnano",
+            "status",
+            "attributes",
+        ],
+    );
+    let (kind, parent) = (scalar(kind), scalar(parent));
+    let kind = kind.parse().map_or_else(|_| Kind::from_name(&kind), Kind::from_number);
+    if !kind.is_request(!parent.is_empty()) {
+        return;
+    }
+    let start = time(start);
+    let span = Span {
+        service,
+        name: scalar(name),
+        kind,
+        ids: [&scalar(trace), &scalar(own), &parent],
+        start,
+        duration: start.zip(time(end)).map(|(start, end)| end - start),
+        has_error_status: matches!(&*scalar(fields(status, ["code"])[0]), "2" | "STATUS_CODE_ERROR"),
+        attributes: otlp_attributes(attributes),
+    };
+    span.write(OTLP, queue, out);
+}
+
+fn otlp_attributes(list: &str) -> Pairs<'_> {
+    let mut pairs = Pairs::new();
+    elements(list, &mut |attribute| {
+        let [key, value] = fields(attribute, ["key", "value"]);
+        let values = fields(value, ["stringvalue", "intvalue", "boolvalue", "doublevalue"]);
+        pairs.extend(values.into_iter().find(|value| !value.is_empty()).map(|value| (scalar(key), text_of(value))));
+    });
+    pairs
+}
+
+/// Reads a span, or a trace, which is an array of spans.
+pub fn zipkin(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
+    if !record.starts_with('[') {
+        return zipkin_span(record, queue, out);
+    }
+    let mut is_read = serde_json::from_str::<serde::de::IgnoredAny>(record).is_ok();
+    elements(record, &mut |span| is_read &= zipkin_span(span, queue, out));
+    is_read
+}
+
+fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
+    let [name, kind, trace, own, parent, start, duration, endpoint, shared, tags] = fields(
+        span,
+        ["name", "kind", "traceid", "id", "parentid", "timestamp", "duration", "localendpoint", "shared", "tags"],
+    );
+    if own.is_empty() {
+        return false;
+    }
+    let (kind, parent) = (Kind::from_name(&scalar(kind)), scalar(parent));
+    if !kind.is_request(!parent.is_empty()) {
+        return true;
+    }
+    let mut attributes = Pairs::new();
+    entries(tags, &mut |key, value| attributes.push((Cow::Owned(key.to_owned()), text_of(value))));
+    let service_name = scalar(fields(endpoint, ["servicename"])[0]);
+    // A shared span has the IDs of the client's span, so its parent is a request of the caller.
+    let parent: &str = if shared == "true" { "" } else { &parent };
+    let span = Span {
+        service: &service(Some(&*service_name).filter(|name| !name.is_empty())),
+        name: scalar(name),
+        kind,
+        ids: [&scalar(trace), &scalar(own), parent],
+        start: time(start),
+        duration: scalar(duration).parse().ok(),
+        has_error_status: false,
+        attributes,
+    };
+    span.write(ZIPKIN, queue, out);
+    true
+}
+
+/// Reads a trace.
+pub fn jaeger(record: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
+    let [spans, processes, data] = fields(record, ["spans", "processes", "data"]);
+    let mut services = BTreeMap::new();
+    entries(processes, &mut |id, process| {
+        services.insert(id.to_owned(), jaeger_service(process));
+    });
+    elements(spans, &mut |span| jaeger_span(span, &services, queue, out));
+    // The response to a search without results is a record itself.
+    !spans.is_empty() || data == "[]"
+}
+
+fn jaeger_service(process: &str) -> String {
+    let name = scalar(fields(process, ["servicename"])[0]);
+    service(Some(&*name).filter(|name| !name.is_empty()))
+}
+
+fn jaeger_span(span: &str, services: &BTreeMap<String, String>, queue: &mut Queue, out: &mut Vec<u8>) {
+    let [name, trace, own, references, start, duration, process_id, process, tags] = fields(
+        span,
+        ["operationname", "traceid", "spanid", "references", "starttime", "duration", "processid", "process", "tags"],
+    );
+    let mut attributes = Pairs::new();
+    elements(tags, &mut |tag| {
+        let [key, value] = fields(tag, ["key", "value"]);
+        attributes.push((scalar(key), text_of(value)));
+    });
+    let kind = attributes.iter().find(|(key, _)| key == "span.kind");
+    let kind = kind.map_or(Kind::Other, |(_, kind)| Kind::from_name(kind));
+    let (mut has_parent, mut parent) = (false, "");
+    elements(references, &mut |reference| {
+        let [relation, other_trace, other] = fields(reference, ["reftype", "traceid", "spanid"]);
+        // A reference to another trace is a link.
+        if other_trace == trace {
+            has_parent = true;
+            if relation == "\"CHILD_OF\"" {
+                parent = other;
+            }
+        }
+    });
+    if !kind.is_request(has_parent) {
+        return;
+    }
+    let span = Span {
+        service: &services.get(&*scalar(process_id)).cloned().unwrap_or_else(|| jaeger_service(process)),
+        name: scalar(name),
+        kind,
+        ids: [&scalar(trace), &scalar(own), &scalar(parent)],
+        start: time(start),
+        duration: scalar(duration).parse().ok(),
+        has_error_status: false,
+        attributes,
+    };
+    span.write(JAEGER, queue, out);
+}
+
+/// The name is written for each span. One more letter than an app may have is enough to have it rejected.
+fn service(name: Option<&str>) -> String {
+    name.unwrap_or(UNKNOWN_SERVICE).chars().take(APP_ID_BYTES_MAX + 1).collect()
+}
+
+/// A time of 0 is one that was not set.
+fn time(json: &str) -> Option<i128> {
+    scalar(json).parse::<u64>().ok().filter(|time| *time > 0).map(i128::from)
+}

@@ -1,0 +1,289 @@
+//! Extracts the cells and the optional fields from each line of a log whose layout is known.
+
+use super::fields::{Fields, Part, Request, is_whole};
+use super::pairs::Pairs;
+use super::template::Template;
+use super::words::Words;
+use crate::cells::number::{Marks, list_sum, response_time};
+use crate::cells::record::{Cell, Cells, VALUE, shown};
+use crate::cells::rules::{Detail, RowError};
+use crate::mapping::Unit;
+use crate::optional::{Optional, OptionalField};
+use crate::stages::encoding::text;
+use crate::{LeftOut, Reason};
+use hourmark_model::domain::parse_rfc3339;
+use memchr::memmem;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+/// The first of the three processing times of an AWS load balancer, as a word after the timestamp.
+pub const PROCESSING_TIMES: usize = 4;
+
+/// The `request_creation_time` of an Application Load Balancer.
+const CREATION_TIME: usize = 20;
+
+/// The layout of a text log.
+#[derive(Debug, Clone)]
+pub struct Log {
+    pub(super) splitter: Splitter,
+    pub(super) request: Option<RequestField>,
+    pub(super) cells: [Option<Part>; 5],
+    /// These take precedence over the method and the path of the request.
+    pub(super) optional: Vec<(OptionalField, Part)>,
+    pub(super) value: Value,
+    pub(super) writer: Writer,
+}
+
+#[derive(Debug, Clone)]
+pub enum Splitter {
+    Words(Words),
+    Template(Template),
+    Pairs(Pairs),
+}
+
+/// Where the request is in a line.
+#[derive(Debug, Clone)]
+pub enum RequestField {
+    /// `GET /cart HTTP/1.1`.
+    Line(Part),
+    /// A path or a URL.
+    Target(Part),
+}
+
+/// How the response time is read.
+#[derive(Debug, Clone, Default)]
+pub struct Value {
+    /// The unit of the items, if the field can be a list of upstream times.
+    pub list_unit: Option<Unit>,
+    /// Whether the next word is the unit.
+    pub has_unit_word: bool,
+    /// Whether the value is the sum of the [`PROCESSING_TIMES`].
+    pub is_processing_times: bool,
+    /// Set if only the position identifies the field.
+    pub expected: Option<Expected>,
+}
+
+/// What the first lines looked like. It detects a later change of the server's format.
+#[derive(Debug, Clone)]
+pub struct Expected {
+    pub spelling: Spelling,
+    pub words: usize,
+    /// Whether the unit was concluded from the spelling.
+    pub is_unit_inferred: bool,
+}
+
+/// How a number is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Spelling {
+    Whole,
+    Fraction,
+    WithUnit,
+}
+
+/// The programs whose lines need rules beyond the positions of fields.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Writer {
+    Other,
+    Haproxy,
+    Heroku,
+    /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
+    Envoy {
+        authority: usize,
+        inbound: BTreeSet<Vec<u8>>,
+    },
+}
+
+impl Log {
+    /// The cells of a line; `None` for a line that is not meant to be an event. Sets the `optional` fields that the line has.
+    #[inline]
+    pub fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
+        if matches!(self.writer, Writer::Heroku) && memmem::find(line, b" dyno=").is_none() {
+            return Ok(None);
+        }
+        let mut fields = Fields::new(line);
+        let (is_entry, mismatch) = match &self.splitter {
+            Splitter::Words(words) => (words.split(&mut fields), "the line is not an access log entry"),
+            Splitter::Template(template) => (template.split(&mut fields), "the line does not match the log format"),
+            Splitter::Pairs(pairs) => (pairs.split(&mut fields), "the line has no key-value pairs"),
+        };
+        if !is_entry {
+            let is_notice = matches!(self.writer, Writer::Haproxy) && is_haproxy_notice(line);
+            return if is_notice { Ok(None) } else { Err(detail.error(Reason::InvalidRow, || mismatch.to_owned())) };
+        }
+        let request = self.request.as_ref().map(|field| field.read(&fields)).unwrap_or_default();
+        let mut cells = Cells::default();
+        for (cell, part) in cells.iter_mut().zip(&self.cells) {
+            if let Some(part) = part {
+                *cell = Cow::Borrowed(fields.part(part, request));
+            }
+        }
+        self.finish_value(&fields, &mut cells[VALUE], detail)?;
+        optional.set_cell(OptionalField::Method, Cow::Borrowed(request.method));
+        optional.set_cell(OptionalField::Route, Cow::Borrowed(request.path));
+        for (field, part) in &self.optional {
+            match fields.part(part, request) {
+                b"" | b"-" | b"<nil>" => {}
+                value => optional.set_cell(*field, Cow::Borrowed(value)),
+            }
+        }
+        self.writer.set_outcome(&fields, request, optional);
+        Ok(Some(cells))
+    }
+
+    /// Adds the unit to the response time, or replaces it by the sum of several times.
+    #[inline]
+    fn finish_value<'a>(&self, fields: &Fields<'a>, cell: &mut Cell<'a>, detail: Detail) -> Result<(), RowError> {
+        let Some(part) = &self.cells[VALUE] else { return Ok(()) };
+        if self.value.is_processing_times {
+            *cell = Cow::Owned(format!("{}ns", balancer_time(fields, detail)?).into_bytes());
+            return Ok(());
+        }
+        if self.value.has_unit_word
+            && let Some(value) = fields.with_unit(part)
+        {
+            *cell = Cow::Borrowed(value);
+            return Ok(());
+        }
+        let Some(spelling) = Spelling::of(cell) else {
+            if let Some(sum) = self.value.list_unit.and_then(|unit| list_sum(cell, unit)) {
+                *cell = Cow::Owned(format!("{sum}ns").into_bytes());
+            }
+            return Ok(());
+        };
+        match &self.value.expected {
+            Some(expected) if expected.is_violated(fields, part, cell, spelling) => {
+                Err(detail.error(Reason::InvalidRow, || {
+                    format!(
+                        "the line has a different format from the first lines, so {} may not be the response time; \
+                         send such lines separately",
+                        shown(&text(cell))
+                    )
+                }))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl RequestField {
+    #[inline]
+    pub fn read<'a>(&self, fields: &Fields<'a>) -> Request<'a> {
+        match self {
+            RequestField::Line(part) => Request::of_line(fields.part(part, Request::default())),
+            RequestField::Target(part) => Request::of_target(fields.part(part, Request::default())),
+        }
+    }
+}
+
+impl Expected {
+    /// Whether another number may stand where the response time was.
+    #[inline]
+    fn is_violated(&self, fields: &Fields<'_>, part: &Part, value: &[u8], spelling: Spelling) -> bool {
+        match part {
+            Part::Field(number) if fields.count != self.words => {
+                spelling != self.spelling
+                    || Spelling::of(fields.get(number + 1)) == Some(self.spelling)
+                    || fields.with_unit(part).is_some()
+            }
+            _ => self.is_unit_inferred && spelling != self.spelling && spelling != Spelling::WithUnit && value != b"0",
+        }
+    }
+}
+
+impl Spelling {
+    /// `None` if the text is not a single number.
+    #[inline]
+    pub fn of(value: &[u8]) -> Option<Spelling> {
+        let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let (spelling, rest) = match value.split_at(digits(value)) {
+            ([], _) => return None,
+            (_, [b'.', fraction @ ..]) if digits(fraction) > 0 => (Spelling::Fraction, &fraction[digits(fraction)..]),
+            (_, rest) => (Spelling::Whole, rest),
+        };
+        if rest.is_empty() {
+            return Some(spelling);
+        }
+        let unit = std::str::from_utf8(rest).ok()?.trim_start();
+        Unit::named(unit).or_else(|| Unit::named(&unit.to_lowercase())).map(|_| Spelling::WithUnit)
+    }
+}
+
+impl Writer {
+    #[inline]
+    fn set_outcome(&self, fields: &Fields<'_>, request: Request<'_>, optional: &mut Optional<'_>) {
+        match self {
+            Writer::Other | Writer::Heroku => {}
+            // The connection ended before a response.
+            Writer::Haproxy if fields.raw(4) == b"-1" => optional.set_boolean(OptionalField::Error, true),
+            // In TCP mode, which has three timers, the size stands in the place of the status.
+            Writer::Haproxy if fields.raw(3).split(|byte| *byte == b'/').count() == 3 => {
+                optional.set_cell(OptionalField::Status, Cow::Borrowed(b""));
+            }
+            Writer::Haproxy => {}
+            Writer::Envoy { authority, inbound } => {
+                // Status 0 means no response. TCP connections have it too, but they have no method.
+                if fields.raw(2) == b"0" && request.method.is_empty() {
+                    optional.set_cell(OptionalField::Status, Cow::Borrowed(b""));
+                } else if fields.raw(2) == b"0" {
+                    optional.set_boolean(OptionalField::Error, true);
+                }
+                // With these flags the request has not reached the other sidecar, so this is its only line.
+                let is_undelivered = |flag: &[u8]| matches!(flag, b"UF" | b"UH" | b"UO" | b"NR" | b"NC");
+                if fields.raw(authority + 2).starts_with(b"outbound|")
+                    && inbound.contains(fields.get(*authority))
+                    && !fields.raw(3).split(|byte| *byte == b',').any(is_undelivered)
+                {
+                    optional.left_out = Some(LeftOut::OutboundSidecar);
+                }
+            }
+        }
+    }
+}
+
+/// Whether a line without a request is a message of HAProxy itself, such as `Proxy web started.`
+fn is_haproxy_notice(line: &[u8]) -> bool {
+    let starts = ["[NOTICE]", "[WARNING]", "[ALERT]", "Proxy ", "Server ", "Stopping "];
+    starts.iter().any(|start| line.starts_with(start.as_bytes())) || memmem::find(line, b"haproxy[").is_some()
+}
+
+fn nanoseconds(number: &[u8], unit: Unit) -> Option<u64> {
+    response_time(number, Some(unit), Marks::PointAssumed).ok().map(|time| time.0)
+}
+
+/// The response time of an AWS load balancer in nanoseconds.
+fn balancer_time(fields: &Fields<'_>, detail: Detail) -> Result<u64, RowError> {
+    let times = [0, 1, 2].map(|number| fields.raw(PROCESSING_TIMES + number));
+    if !times.iter().any(|time| *time == b"-1") {
+        let sum = times.iter().map(|time| nanoseconds(time, Unit::Seconds)).sum::<Option<u64>>();
+        let message = || "a processing time is not a number".to_owned();
+        return sum.ok_or_else(|| detail.error(Reason::BadResponseTime, message));
+    }
+    // No target has responded. The timestamp is that of the balancer's own response.
+    let [end, start] = [0, CREATION_TIME].map(|number| microseconds(fields.raw(number)));
+    let elapsed = end.zip(start).and_then(|(end, start)| u64::try_from(end - start).ok());
+    elapsed.map(|us| us.saturating_mul(1000)).ok_or_else(|| {
+        detail.error(Reason::Negative, || {
+            "the processing time is -1 because no target responded, and the line has no request_creation_time; \
+             Classic Load Balancers do not log how long such requests took"
+                .to_owned()
+        })
+    })
+}
+
+/// A timestamp such as `2026-11-22T20:15:03.123456Z` as microseconds since 1970.
+fn microseconds(time: &[u8]) -> Option<i64> {
+    let (seconds, ms) = parse_rfc3339(time)?;
+    let digits = time.get(23..26).filter(|digits| is_whole(digits)).unwrap_or_default();
+    let rest = digits.iter().fold(0_i64, |sum, digit| sum * 10 + i64::from(digit - b'0'));
+    Some(seconds * 1_000_000 + ms.cast_signed() * 1000 + rest)
+}
+
+/// Whether a text is an HTTP status.
+pub fn is_status(text: &[u8]) -> bool {
+    text.len() == 3 && is_whole(text)
+}

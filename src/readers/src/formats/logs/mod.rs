@@ -1,0 +1,51 @@
+//! Text logs: access logs, logs with a given format string, logfmt and LTSV.
+//!
+//! Detection looks at the first lines once and builds a [`Log`]: a splitter that finds the `fields` of a line, and the position of each
+//! value among them.
+//!
+//! | input | detection | splitter |
+//! |---|---|---|
+//! | access log of a known layout | `writers` | `words` |
+//! | log with the server's format string | `log_format` | `template` |
+//! | logfmt, LTSV | `labeled` | `pairs` |
+
+mod extract;
+mod fields;
+mod labeled;
+mod log_format;
+mod pairs;
+mod select;
+mod template;
+mod words;
+mod writers;
+
+pub use extract::Log;
+pub use select::Recognised;
+
+use crate::Options;
+use crate::detect::columns::is_usual_name;
+use crate::stages::encoding::text;
+use pairs::Syntax;
+
+/// Detects a text log from its first lines. Returns `None` for other input, and the message for the user if the log is ambiguous.
+pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, String>> {
+    if let Some(format) = &options.log_format {
+        return Some(log_format::recognise(format, lines, options));
+    }
+    if lines.iter().any(|line| line.starts_with(b"#Fields:")) || lines.first().is_some_and(|line| is_header(line)) {
+        return None;
+    }
+    labeled::recognise(Syntax::Ltsv, lines, options)
+        .or_else(|| writers::recognise(lines, options))
+        .or_else(|| labeled::recognise(Syntax::Logfmt, lines, options))
+}
+
+/// Whether a line is the header of a table, whose rows may contain log messages.
+fn is_header(line: &[u8]) -> bool {
+    let is_name = |cell: &&[u8]| {
+        cell.len() < 40
+            && !cell.iter().any(|byte| matches!(byte, b':' | b'=' | b'0'..=b'9'))
+            && is_usual_name(&text(cell))
+    };
+    line.split(|byte| matches!(byte, b',' | b';' | b'\t' | b'|')).filter(is_name).count() >= 2
+}

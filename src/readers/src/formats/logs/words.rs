@@ -1,0 +1,112 @@
+//! Splits a line of an access log into words. Text in quotes, brackets or braces is one word.
+//!
+//! Word 0 is the timestamp, because the text before it varies: syslog prefixes, lists of addresses, user names with blanks.
+
+use super::fields::{FIELDS_MAX, Fields, closing_quote};
+use memchr::{memchr, memchr_iter};
+
+/// No timestamp is longer. The limit keeps the search linear in a line that is full of brackets.
+const TIME_BYTES_MAX: usize = 64;
+
+/// How the lines of one log are split.
+#[derive(Debug, Clone, Copy)]
+pub struct Words {
+    /// Whether the timestamp is the first or second word and has no brackets, as in the logs of AWS load balancers.
+    pub is_time_bare: bool,
+    /// Whether `0.1, 0.2` and `0.1 : 0.2` are one word.
+    pub joins_lists: bool,
+}
+
+impl Words {
+    /// Returns false if the line has no timestamp.
+    #[inline]
+    pub fn split(self, fields: &mut Fields<'_>) -> bool {
+        let line = fields.line;
+        let time = if self.is_time_bare { bare_time(line) } else { bracketed_time(line) };
+        let Some((start, mut end)) = time else { return false };
+        fields.set(0, start, end);
+        for number in 1..FIELDS_MAX {
+            let Some(start) = next_word(line, end) else { break };
+            end = if self.joins_lists { list_end(line, start) } else { word_end(line, start) };
+            fields.set(number, start, end);
+        }
+        true
+    }
+}
+
+/// The start of the first word from `at` on.
+#[inline]
+pub fn next_word(line: &[u8], at: usize) -> Option<usize> {
+    line[at..].iter().position(|byte| !is_blank(*byte)).map(|blanks| at + blanks)
+}
+
+/// The end of the word at `start`, or of the list that starts with this word.
+#[inline]
+pub fn list_end(line: &[u8], start: usize) -> usize {
+    let mut end = word_end(line, start);
+    loop {
+        end = match line[end - 1..] {
+            [b',', b' ', b'0'..=b'9' | b'-', ..] => word_end(line, end + 1),
+            [b'0'..=b'9' | b'-', b' ', b':', b' ', b'0'..=b'9' | b'-', ..] => word_end(line, end + 3),
+            _ => return end,
+        };
+    }
+}
+
+/// The end of the timestamp in brackets that starts at `start`, if there is one.
+#[inline]
+pub fn time_end(line: &[u8], start: usize) -> Option<usize> {
+    let rest = &line[start..line.len().min(start + TIME_BYTES_MAX)];
+    let [b'[', b'0'..=b'9', ..] = rest else { return None };
+    let length = memchr(b']', rest)? + 1;
+    let is_word = line.get(start + length).is_none_or(|byte| is_blank(*byte));
+    (is_word && is_date(&rest[1..length])).then_some(start + length)
+}
+
+#[inline]
+fn word_end(line: &[u8], start: usize) -> usize {
+    let closing = |byte: u8| memchr(byte, &line[start..]).map_or(line.len(), |length| start + length);
+    let mut at = match line[start] {
+        b'[' => closing(b']'),
+        b'{' => closing(b'}'),
+        _ => start,
+    };
+    while let Some(byte) = line.get(at) {
+        at = match byte {
+            b' ' | b'\t' => break,
+            b'"' => closing_quote(line, at + 1).map_or(line.len(), |quote| quote + 1),
+            _ => at + 1,
+        };
+    }
+    at
+}
+
+#[inline]
+fn bracketed_time(line: &[u8]) -> Option<(usize, usize)> {
+    memchr_iter(b'[', line)
+        .filter(|start| *start == 0 || is_blank(line[start - 1]))
+        .find_map(|start| Some((start, time_end(line, start)?)))
+}
+
+fn bare_time(line: &[u8]) -> Option<(usize, usize)> {
+    let mut end = 0;
+    for _ in 0..2 {
+        let start = next_word(line, end)?;
+        end = word_end(line, start);
+        if matches!(line[start..end], [b'0'..=b'9', .., b'Z']) && is_date(&line[start..end]) {
+            return Some((start, end));
+        }
+    }
+    None
+}
+
+#[inline]
+fn is_date(text: &[u8]) -> bool {
+    matches!(text, [_, _, b'/', _, _, _, b'/', _, _, _, _, b':', ..])
+        || (text.iter().filter(|byte| matches!(byte, b'/' | b'-')).count() >= 2 && text.contains(&b':'))
+}
+
+#[inline]
+fn is_blank(byte: u8) -> bool {
+    matches!(byte, b' ' | b'\t')
+}

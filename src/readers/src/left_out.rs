@@ -1,0 +1,43 @@
+//! The kinds of valid records that do not become events.
+
+/// Why a valid record is not counted as a request.
+#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LeftOut {
+    /// Its duration is the lifetime of a connection.
+    WebSocket,
+    /// It is the sum of requests that have their own records.
+    Transaction,
+    /// It is a server span within another server span of the same service.
+    NestedSpan,
+    /// The sidecar of the receiving service has logged the same request.
+    OutboundSidecar,
+    /// Its route matches a pattern of [`Options::exclude`](crate::Options::exclude).
+    Excluded,
+    /// It is another message of a program that also logs its requests.
+    Message,
+}
+
+impl LeftOut {
+    /// Tells the user that `count` records of this kind were left out, and why. The sentence starts in lower case and has no full stop.
+    pub fn describe(self, count: u64) -> String {
+        let (record, why) = self.words();
+        format!("left out {count} {record}{}: {why}", if count == 1 { "" } else { "s" })
+    }
+
+    /// The name of such a record, and the reason for leaving it out.
+    pub(crate) fn words(self) -> (&'static str, &'static str) {
+        match self {
+            LeftOut::WebSocket => {
+                ("WebSocket connection", "with status 101, the duration is the lifetime of the connection")
+            }
+            LeftOut::Transaction => ("transaction", "the requests within a transaction are counted instead"),
+            LeftOut::NestedSpan => ("nested server span", "the outer span of the same service is the request"),
+            LeftOut::OutboundSidecar => {
+                ("outbound sidecar record", "the inbound record of the same request is counted instead")
+            }
+            LeftOut::Excluded => ("excluded request", "the route matches an exclude pattern"),
+            LeftOut::Message => ("log message", "a line without a response time is not a request"),
+        }
+    }
+}

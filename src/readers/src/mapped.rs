@@ -1,0 +1,401 @@
+//! The loop that turns the lines of every format but the native one into events, and decides which records are requests.
+
+use crate::cells::record::{APP, Cells, KIND, VALUE, shown};
+use crate::cells::rules::{Detail, RowError, Rules, app_fault};
+use crate::detect::columns::{Choice, unknown_unit};
+use crate::formats::gatling;
+use crate::formats::logs::Log;
+use crate::formats::objects::Objects;
+use crate::formats::table::Table;
+use crate::formats::wrappers::Wrapper;
+use crate::left_out::LeftOut;
+use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX};
+use crate::optional::{Optional, request_parts};
+use crate::options::{Options, RoutePattern};
+use crate::sink::Sink;
+use crate::stages::encoding::text;
+use crate::syntax::BYTE_ORDER_MARK;
+use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
+use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, Route, Weight};
+use hourmark_model::zone::Zone;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+
+/// Rows of a table from which the order in dates and the decimal mark are learned. In other inputs programs write them.
+const LEARNED_ROWS: usize = 20_000;
+const LEARNED_OTHERS: usize = 50;
+
+/// Requests of other inputs that are looked at if their apps are URLs, or if some are transactions or outbound.
+const LEARNED_OTHERS_MAX: usize = 2000;
+
+/// The IDs in app names are replaced if that makes at least this many fewer apps. A few URLs that differ in a number stay apart.
+const MERGED_APPS_MIN: usize = 10;
+
+/// How the lines of one input are read.
+#[derive(Debug, Clone)]
+pub struct Mapped {
+    pub shape: Shape,
+    pub rules: Rules,
+    pub wrapper: Option<Wrapper>,
+    exclude: Vec<RoutePattern>,
+    is_load_test: bool,
+    has_messages: bool,
+    /// Whether the input has nothing but transactions, so that they are its requests.
+    counts_transactions: bool,
+    /// The apps whose own sidecar logs their requests.
+    inbound_apps: BTreeSet<Vec<u8>>,
+    /// Whether the IDs in apps that are URLs become `{id}`.
+    templates_apps: bool,
+    /// What the description says after the fields.
+    notes: String,
+}
+
+/// Where the cells are in a line.
+#[derive(Debug, Clone)]
+pub enum Shape {
+    Table(Table),
+    Objects(Objects),
+    Log(Log),
+    Gatling(gatling::Lines),
+}
+
+/// An event whose app has not been checked.
+#[derive(Clone, Copy)]
+pub struct Row<'a> {
+    pub number: u64,
+    pub app: &'a [u8],
+    pub time: EventTime,
+    pub response_time: ResponseTime,
+    pub details: Details<'a>,
+    detail: Detail,
+}
+
+/// A record of the head.
+type Sample<'a> = (Cells<'a>, Optional<'a>);
+
+/// The lines of a text that are not blank, with their numbers, without their ends and byte-order marks.
+#[inline]
+pub fn lines(text: &[u8]) -> impl Iterator<Item = (u64, &[u8])> + Clone {
+    let mut start = 0;
+    let ends = memchr::memchr_iter(b'\n', text).chain([text.len()]);
+    (1..)
+        .zip(ends)
+        .filter_map(move |(number, end)| Some((number, trimmed(&text[std::mem::replace(&mut start, end + 1)..end])?)))
+}
+
+/// A line without its end and its byte-order mark; `None` if it is blank.
+#[inline]
+fn trimmed(mut line: &[u8]) -> Option<&[u8]> {
+    while let [rest @ .., b'\r'] = line {
+        line = rest;
+    }
+    let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+    // DOS ends a file with Ctrl-Z.
+    line.iter().any(|byte| !matches!(byte, b' ' | b'\t' | 0x1A)).then_some(line)
+}
+
+impl Shape {
+    /// The cells of a line; `None` for one that is not meant to be an event. Sets the `optional` fields that the format has.
+    #[inline]
+    fn cells<'a>(
+        &self,
+        line: &'a [u8],
+        detail: Detail,
+        optional: &mut Optional<'a>,
+    ) -> Result<Option<Cells<'a>>, RowError> {
+        if line.len() > LINE_BYTES_MAX {
+            return Err(detail.error(Reason::LineTooLong, || Reason::LineTooLong.to_string()));
+        }
+        match self {
+            Shape::Table(table) => table.cells(line, detail, optional),
+            Shape::Objects(objects) => objects.cells(line, detail, optional).map(Some),
+            Shape::Log(log) => log.cells(line, detail, optional),
+            Shape::Gatling(gatling) => gatling.cells(line, detail, optional),
+        }
+    }
+}
+
+impl Mapped {
+    /// Learns from `head` what the options leave open. The error says why the unit is unknown.
+    pub fn new(shape: Shape, choice: &Choice, options: &Options, head: &[u8]) -> Result<Mapped, String> {
+        let mut mapped = Mapped {
+            shape,
+            rules: Rules::new(choice, options),
+            wrapper: None,
+            exclude: options.exclude.clone(),
+            is_load_test: choice.is_load_test,
+            has_messages: choice.has_messages,
+            counts_transactions: false,
+            inbound_apps: BTreeSet::new(),
+            templates_apps: false,
+            notes: choice.weight_name.as_ref().map_or(String::new(), |name| format!("; requests per record: {name}")),
+        };
+        let (records, optionals): (Vec<_>, Vec<_>) = mapped.samples(head).into_iter().unzip();
+        if choice.needs_fractions
+            && let Some(sample) = whole_number(&records)
+        {
+            return Err(unknown_unit(&choice.names[VALUE], &text(sample), options.mapping.voice));
+        }
+        let table = mapped.table().map(|table| (table.is_w3c, table.separator));
+        mapped.rules.times.may_be_rounded = table.is_some();
+        if matches!(table, Some((true, _))) {
+            mapped.rules.times.zone.get_or_insert_with(Zone::utc);
+        }
+        mapped.rules.learn(&records, table.filter(|(is_w3c, _)| !is_w3c).map(|(_, separator)| separator));
+
+        let requests = records.iter().zip(&optionals).filter(|(cells, _)| mapped.is_request(cells));
+        let requests: Vec<_> =
+            requests.filter(|(cells, _)| cells[VALUE].first().is_some_and(u8::is_ascii_digit)).collect();
+        mapped.counts_transactions = !requests.is_empty()
+            && requests.iter().all(|(_, optional)| optional.left_out == Some(LeftOut::Transaction));
+        let inbound = requests.iter().filter(|(_, optional)| optional.is_inbound);
+        mapped.inbound_apps = inbound.map(|(cells, _)| cells[APP].to_vec()).collect();
+        if options.mapping.app.is_none() && has_many_ids(requests.iter().map(|(cells, _)| &cells[APP][..]).collect()) {
+            mapped.templates_apps = true;
+            mapped.notes.push_str("; IDs in app names become {id}");
+        }
+        let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
+        if choice.tool == Some(gatling::NAME) && options.mapping.app.is_none() && optionals.iter().any(has_group) {
+            let option = options.mapping.voice.option("app", "path");
+            mapped.notes.push_str(&format!("; each group of a request is a route, or an app with {option}"));
+        }
+        if let Some(name) = &choice.unread_weight
+            && !matches!(mapped.shape, Shape::Log(_))
+        {
+            let option = options.mapping.voice.option("weight-field", name);
+            mapped.notes.push_str(&format!("; each record is one request, unless you pass {option}"));
+        }
+        Ok(mapped)
+    }
+
+    fn samples<'a>(&self, head: &'a [u8]) -> Vec<Sample<'a>> {
+        let sample = |(_, line): (u64, &'a [u8])| {
+            let mut optional = Optional::default();
+            let cells = self.shape.cells(line, Detail::ReasonOnly, &mut optional).ok()??;
+            Some((cells, optional))
+        };
+        if let Some(table) = self.table() {
+            let rows = lines(head).take(LEARNED_ROWS).take_while(|(_, line)| !table.is_other_header(line));
+            return rows.filter_map(sample).collect();
+        }
+        let mut requests =
+            lines(head).filter_map(sample).filter(|(cells, _)| self.is_request(cells) && !cells[VALUE].is_empty());
+        let mut samples: Vec<Sample<'a>> = requests.by_ref().take(LEARNED_OTHERS).collect();
+        let needs_more = |(cells, optional): &Sample<'_>| {
+            cells[APP].contains(&b'/') || optional.left_out.is_some() || optional.is_inbound
+        };
+        if !matches!(self.shape, Shape::Log(_)) && samples.iter().any(needs_more) {
+            samples.extend(requests.take(LEARNED_OTHERS_MAX - LEARNED_OTHERS));
+        }
+        samples
+    }
+
+    pub fn table(&self) -> Option<&Table> {
+        if let Shape::Table(table) = &self.shape { Some(table) } else { None }
+    }
+
+    /// Where the parts of events come from, in words.
+    pub fn describe(&self) -> String {
+        self.rules.describe() + &self.notes
+    }
+
+    /// Calls `each` with every request, and tells `sink` of the lines that are rejected or left out.
+    #[inline]
+    pub fn read<'s>(
+        &self,
+        text: &[u8],
+        sink: &mut Sink<'s>,
+        mut each: impl FnMut(&mut Sink<'s>, &Row<'_>) -> Result<(), RowError>,
+    ) {
+        let mut last_day = None;
+        let mut unwrapped = Vec::new();
+        let mut name = String::new();
+        for (number, line) in lines(text) {
+            let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
+            let detail = if is_listed { Detail::Message } else { Detail::ReasonOnly };
+            let line = match &self.wrapper {
+                None => line,
+                Some(wrapper) => match wrapper.unwrap(line, &mut unwrapped).map(trimmed) {
+                    Ok(Some(inner)) => inner,
+                    Ok(None) => continue,
+                    Err(why) => {
+                        self.reject(sink, number, line, b"", detail.error(Reason::InvalidRow, || why.to_owned()));
+                        continue;
+                    }
+                },
+            };
+            let mut optional = Optional::default();
+            // Matched by reference, because moving the cells would copy 120 bytes for each line.
+            let found = self.shape.cells(line, detail, &mut optional);
+            let cells = match &found {
+                Ok(Some(cells)) if self.is_request(cells) => cells,
+                Ok(_) => continue,
+                Err(row_error) => {
+                    self.reject(sink, number, line, b"", row_error.clone());
+                    continue;
+                }
+            };
+            if let Some(kind) = self.left_out(cells, &optional, &mut name) {
+                sink.leave_out(kind);
+                continue;
+            }
+            // gRPC's status for success is 0.
+            if self.is_load_test
+                && optional.status().is_some_and(|status| (status == 0) != cells[KIND].starts_with(b"grpc"))
+            {
+                optional.fail();
+            }
+            let app = self.app_of(cells, &optional, &mut name);
+            let added = self.rules.read(cells, &mut last_day, detail).and_then(|(time, response_time)| {
+                let details = optional.details(number, time, response_time);
+                let row = Row { number, app, time, response_time, details, detail };
+                match optional.samples {
+                    0 | 1 => each(sink, &row),
+                    _ => split_sum(&row, &optional).iter().try_for_each(|part| each(sink, part)),
+                }
+            });
+            if let Err(row_error) = added {
+                self.reject(sink, number, line, app, row_error);
+            }
+        }
+    }
+
+    /// Gives the sink the event of a row.
+    #[inline]
+    pub fn push(&self, sink: &mut Sink<'_>, row: &Row<'_>) -> Result<(), RowError> {
+        if row.response_time < AMBIGUOUS_MIN && sink.push_known(row.app, row.time, row.response_time) {
+            sink.describe_last(&row.details);
+        } else {
+            let app = self.checked_app(row, &mut sink.rejections)?;
+            sink.push(row.number, &row.event(&app));
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn is_request(&self, cells: &Cells<'_>) -> bool {
+        let kinds = self.rules.kinds;
+        // k6 declares each metric in a line without a time.
+        let is_declaration =
+            || matches!(self.shape, Shape::Objects(_)) && cells[..KIND].iter().all(|cell| cell.is_empty());
+        kinds.is_empty() || (kinds.iter().any(|kind| kind.as_bytes() == &cells[KIND][..]) && !is_declaration())
+    }
+
+    /// Why a record does not count, if it does not. `name` is scratch memory.
+    #[inline]
+    fn left_out(&self, cells: &Cells<'_>, optional: &Optional<'_>, name: &mut String) -> Option<LeftOut> {
+        match optional.left_out {
+            None if self.has_messages && cells[VALUE].is_empty() => return Some(LeftOut::Message),
+            None => {}
+            Some(LeftOut::Transaction) if self.counts_transactions => {}
+            // A text log decides this itself.
+            Some(LeftOut::OutboundSidecar)
+                if !matches!(self.shape, Shape::Log(_)) && !self.inbound_apps.contains(&cells[APP][..]) => {}
+            kind => return kind,
+        }
+        if optional.status() == Some(101) && !self.is_load_test {
+            return Some(LeftOut::WebSocket);
+        }
+        (!self.exclude.is_empty() && self.is_excluded(&cells[APP], optional, name)).then_some(LeftOut::Excluded)
+    }
+
+    fn is_excluded(&self, app: &[u8], optional: &Optional<'_>, name: &mut String) -> bool {
+        // A field that is the app is not also the route.
+        let route = match optional.route() {
+            "" if app.contains(&b'/') => text(app),
+            route => Cow::Borrowed(route),
+        };
+        Route::write_name(optional.method(), &route, name);
+        self.exclude.iter().any(|pattern| pattern.matches_name(name))
+    }
+
+    /// The app of a record, which may be written to `name`.
+    #[inline]
+    fn app_of<'a>(&'a self, cells: &'a Cells<'_>, optional: &'a Optional<'_>, name: &'a mut String) -> &'a [u8] {
+        match &self.rules.fixed_app {
+            Some(app) => app.as_bytes(),
+            None if cells[APP].is_empty() => optional.other_app.unwrap_or_default().as_bytes(),
+            None if self.templates_apps => templated(&cells[APP], name),
+            None => &cells[APP][..],
+        }
+    }
+
+    /// The app of a row, if it is valid.
+    #[inline]
+    pub fn checked_app<'a>(&self, row: &Row<'a>, rejections: &mut Rejections) -> Result<Cow<'a, str>, RowError> {
+        let app = text(row.app);
+        if app.is_empty() {
+            return Err(self.rules.missing(Field::AppId, APP, row.detail));
+        }
+        if let Err(error) = AppId::check(&app) {
+            let message = || format!("{} {} {}", self.rules.names[APP], shown(&app), app_fault(error));
+            return Err(row.detail.error(Reason::BadAppId, message));
+        }
+        if matches!(app, Cow::Owned(_)) {
+            rejections.warn("the input is not valid UTF-8", || {
+                format!(
+                    "decoding it as Windows-1252 gives the app name {}. If that is wrong, save the file as UTF-8.",
+                    shown(&app)
+                )
+            });
+        }
+        Ok(app)
+    }
+
+    #[cold]
+    fn reject(&self, sink: &mut Sink<'_>, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
+        if !self.table().is_some_and(|table| table.is_no_row(line)) {
+            sink.rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
+        }
+    }
+}
+
+impl Row<'_> {
+    /// The event of the row, with its app as text.
+    #[inline]
+    pub fn event<'e>(&'e self, app_id: &'e str) -> Event<'e> {
+        Event { app_id, time: self.time, response_time: self.response_time, details: self.details }
+    }
+}
+
+/// A response time other than 0, if none of them has a fraction or a unit.
+fn whole_number<'a>(records: &'a [Cells<'_>]) -> Option<&'a [u8]> {
+    let mut numbers =
+        records.iter().map(|cells| &cells[VALUE][..]).filter(|value| value.first().is_some_and(u8::is_ascii_digit));
+    let are_whole = numbers.clone().all(|value| value.iter().all(u8::is_ascii_digit));
+    numbers.find(|value| are_whole && value.iter().any(|digit| *digit != b'0'))
+}
+
+fn has_many_ids(apps: BTreeSet<&[u8]>) -> bool {
+    let mut name = String::new();
+    let templates: BTreeSet<Vec<u8>> = apps.iter().map(|app| templated(app, &mut name).to_vec()).collect();
+    apps.len() - templates.len() >= MERGED_APPS_MIN
+}
+
+/// An app that is a URL, a path or a request line, with the rules for routes applied to its path. The result may be in `name`.
+fn templated<'a>(app: &'a [u8], name: &'a mut String) -> &'a [u8] {
+    let Some(url) = std::str::from_utf8(app).ok().filter(|app| request_parts(app).is_some()) else { return app };
+    let is_scheme = |end: &usize| !url[..*end].contains('/');
+    let host = url.find("://").filter(is_scheme).map_or(0, |end| end + "://".len());
+    let Some(path) = url[host..].find('/').map(|slash| host + slash) else { return app };
+    Route::write_name("", &url[path..], name);
+    name.insert_str(0, &url[..path]);
+    name.as_bytes()
+}
+
+/// The events of a row that has the sum of several response times: one for its successes and one for its failures, with the average.
+#[cold]
+fn split_sum<'a>(row: &Row<'a>, optional: &Optional<'_>) -> Vec<Row<'a>> {
+    let Optional { samples, failures, .. } = *optional;
+    let response_time = ResponseTime(row.response_time.0 / u64::from(samples));
+    let part = |count: u32, outcome: Outcome| {
+        let weight = NonZeroU16::new(u16::try_from(count).unwrap_or(u16::MAX)).map_or(Weight::ONE, Weight);
+        Row { response_time, details: Details { outcome, weight, ..row.details }, ..*row }
+    };
+    if (1..samples).contains(&failures) {
+        vec![part(samples - failures, Outcome::new(None, Some(false))), part(failures, Outcome::new(None, Some(true)))]
+    } else {
+        vec![part(samples, row.details.outcome)]
+    }
+}

@@ -1,0 +1,115 @@
+//! All that a user says about an input: the [`Mapping`], the format of a log, and the routes to leave out.
+
+use crate::mapping::Mapping;
+use hourmark_model::domain::{EventTime, ROUTE_BYTES_MAX, Route};
+use std::fmt;
+use std::str::FromStr;
+
+/// The options of a reader. What is not given is taken from the input if there is evidence for it, and is an error otherwise.
+#[non_exhaustive]
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The fields of the app, the time and the response time, and how they are written.
+    pub mapping: Mapping,
+    /// The format string of the nginx or Apache server that has written the log.
+    pub log_format: Option<String>,
+    /// The time at which the offsets in an input without timestamps begin.
+    pub start: Option<EventTime>,
+    /// The field that has the route.
+    pub route: Option<String>,
+    /// The field that has the status.
+    pub status: Option<String>,
+    /// The routes whose requests are left out.
+    pub exclude: Vec<RoutePattern>,
+}
+
+impl Options {
+    /// Whether no option is given.
+    pub fn is_empty(&self) -> bool {
+        self.mapping.is_empty()
+            && [&self.log_format, &self.route, &self.status].iter().all(|text| text.is_none())
+            && self.start.is_none()
+            && self.exclude.is_empty()
+    }
+}
+
+impl From<Mapping> for Options {
+    fn from(mapping: Mapping) -> Options {
+        Options { mapping, ..Options::default() }
+    }
+}
+
+/// A pattern for routes, such as `/health*` or `OPTIONS *`. A `*` matches any text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoutePattern(String);
+
+impl RoutePattern {
+    /// Whether the pattern matches the whole path of a request, with `{id}` for IDs and without the query. A pattern that begins with a
+    /// method is compared with `METHOD path`.
+    pub fn matches(&self, method: &str, route: &str) -> bool {
+        let mut name = String::new();
+        Route::write_name(method, route, &mut name);
+        self.matches_name(&name)
+    }
+
+    /// Like [`RoutePattern::matches`] for a result of [`Route::write_name`].
+    pub(crate) fn matches_name(&self, name: &str) -> bool {
+        let text = if after_method(&self.0).is_some() { name } else { after_method(name).unwrap_or(name) };
+        let mut parts = self.0.split('*');
+        let Some(rest) = text.strip_prefix(parts.next().unwrap_or_default()).filter(|_| !name.is_empty()) else {
+            return false;
+        };
+        let Some(last) = parts.next_back() else { return rest.is_empty() };
+        let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
+        rest.is_some_and(|rest| rest.ends_with(last))
+    }
+}
+
+/// The text after a method in upper case and a space.
+fn after_method(text: &str) -> Option<&str> {
+    let length = text.bytes().take_while(u8::is_ascii_uppercase).count();
+    text[length..].strip_prefix(' ').filter(|_| length > 0)
+}
+
+impl FromStr for RoutePattern {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<RoutePattern, Self::Err> {
+        const _: () = assert!(ROUTE_BYTES_MAX == 256);
+        match text.trim() {
+            text if Route::is_valid(text) => Ok(RoutePattern(text.to_owned())),
+            _ => Err("expected a route pattern of 1 to 256 bytes, such as /health* or \"GET /ping\""),
+        }
+    }
+}
+
+impl fmt::Display for RoutePattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_the_whole_templated_path() {
+        for (pattern, method, route, expected) in [
+            ("/health", "GET", "/health?full=1", true),
+            ("/health", "GET", "/healthz", false),
+            ("/health*", "", "https://shop.example/healthz", true),
+            ("/health", "", "GET /health", true),
+            ("GET /health", "get", "/health", true),
+            ("GET /health", "HEAD", "/health", false),
+            ("OPTIONS *", "OPTIONS", "/a", true),
+            ("/cart/{id}", "GET", "/cart/7", true),
+            ("*/static/*.js", "GET", "/a/static/b.js", true),
+            ("/a*a", "GET", "/a", false),
+            ("*", "GET", "", false),
+        ] {
+            assert_eq!(pattern.parse::<RoutePattern>().unwrap().matches(method, route), expected, "{pattern} {route}");
+        }
+        assert!(" ".parse::<RoutePattern>().is_err());
+    }
+}
