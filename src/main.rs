@@ -3,8 +3,8 @@
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, certs, completions, dev, erase, export, join_token, key, man, nodes, query, send, settings, start,
-    status, top, verify,
+    apps, audit, certs, completions, dev, erase, export, join_token, key, man, nodes, query, report, send, settings,
+    start, status, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_cli::runtime::{block_on, block_on_runtime};
@@ -31,6 +31,8 @@ struct Arguments {
 
 const EXAMPLES: &str = "\
 Examples:
+  # Summarize a load test or an access log, without a server
+  hourmark report results.jtl
   # Start a three-node cluster on this machine
   hourmark dev
   # Send a file of events
@@ -45,7 +47,7 @@ Run `hourmark help COMMAND` for the options and examples of a command.
 
 Exit codes:
   0  success
-  1  the command failed, or `send` rejected some lines
+  1  the command failed, lines were rejected, or a --fail-if condition is true
   2  invalid usage or configuration
   3  not found, or no events in the range
   4  the cluster is unavailable
@@ -55,6 +57,7 @@ Exit codes:
 enum Command {
     Start(start::Arguments),
     Dev(dev::Arguments),
+    Report(report::Arguments),
     Send(send::Arguments),
     Top(top::Arguments),
     Query(query::Arguments),
@@ -95,6 +98,7 @@ fn main() -> ExitCode {
     let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
         Command::Dev(arguments) => block_on(dev::run(&arguments)),
+        Command::Report(arguments) => report::run(&arguments),
         Command::Send(arguments) => block_on(send::run(&arguments)),
         Command::Top(arguments) => block_on(top::run(&arguments)),
         Command::Query(arguments) => block_on(query::run(&arguments)),

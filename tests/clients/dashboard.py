@@ -17,6 +17,7 @@ from pathlib import Path
 
 import dashboard_incidents
 import dashboard_outages
+import dashboard_report
 import dashboard_views
 from browsing import chromium, cluster, harness, send, tab
 from dashboard_incidents import views_have_no_accessibility_violations
@@ -42,6 +43,7 @@ def run_all(browser: Browser, tools: Path) -> None:
         history = pool.submit(send, shop.urls[0], dashboard_incidents.events())
         with cluster(3, PORT + 10, "--request-deadline", "2s") as nodes:
             run(browser, dashboard_outages.TESTS, nodes)
+        run(browser, dashboard_report.TESTS)
         history.result()
         axe = (tools / "node_modules/axe-core/axe.min.js").read_text()
         accessibility = update_wrapper(partial(views_have_no_accessibility_violations, axe=axe), views_have_no_accessibility_violations)

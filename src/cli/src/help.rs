@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 /// The headings, each with the names of its commands.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["dev", "start"]),
-    ("Send and query", &["send", "top", "query", "apps", "export"]),
+    ("Send and query", &["report", "send", "top", "query", "apps", "export"]),
     ("Manage data", &["erase", "settings"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),

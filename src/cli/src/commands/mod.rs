@@ -12,6 +12,7 @@ pub mod key;
 pub mod man;
 pub mod nodes;
 pub mod query;
+pub mod report;
 pub mod send;
 pub mod settings;
 pub mod start;

@@ -1,4 +1,4 @@
-//! Joins the sources in `page/` into one document.
+//! Joins the sources in `page/` into one document: the dashboard, or the page of `hourmark report`.
 //!
 //! With authentication, a browser gets nothing but the 401 response to `/` until the user has signed in, so that response must hold the
 //! whole page.
@@ -18,9 +18,9 @@ const STYLES: &[&str] = &[
     include_str!("page/styles/screens.css"),
 ];
 
-/// The scripts, each after those that it imports. They become one module, so an import must fit on one line, and top-level names must
-/// be unique across files.
-const MODULES: &[&str] = &[
+/// The scripts of both pages, each after those that it imports. With a page's own scripts they become one module, so an import must fit
+/// on one line, and top-level names must be unique across files.
+const COMPONENTS: &[&str] = &[
     include_str!("page/vendor/uPlot.iife.min.js"),
     include_str!("page/components/dom.js"),
     include_str!("page/components/format.js"),
@@ -33,6 +33,9 @@ const MODULES: &[&str] = &[
     include_str!("page/components/outcomes.js"),
     include_str!("page/components/attention.js"),
     include_str!("page/components/ranking.js"),
+];
+
+const MODULES: &[&str] = &[
     include_str!("page/state.js"),
     include_str!("page/api.js"),
     include_str!("page/extent.js"),
@@ -51,6 +54,10 @@ const MODULES: &[&str] = &[
     include_str!("page/main.js"),
 ];
 
+const REPORT_FRAME: &str = include_str!("page/report/index.html");
+const REPORT_STYLES: &[&str] = &[include_str!("page/report/report.css")];
+const REPORT_MODULES: &[&str] = &[include_str!("page/report/verdicts.js"), include_str!("page/report/main.js")];
+
 /// The page, and what a browser may let it do.
 pub struct Document {
     pub html: String,
@@ -60,17 +67,32 @@ pub struct Document {
 
 impl Document {
     pub fn assemble() -> Document {
-        let (style, script) = (joined(STYLES, |_| true), joined(MODULES, |line| !line.starts_with("import ")));
+        Document::of(FRAME, &[], MODULES, "connect-src 'self'; frame-ancestors 'self'; ")
+    }
+
+    /// `directives` are added to a policy that allows no requests.
+    fn of(frame: &str, styles: &[&str], modules: &[&str], directives: &str) -> Document {
+        let style = joined(&[STYLES, styles].concat(), |_| true);
+        let script = joined(&[COMPONENTS, modules].concat(), |line| !line.starts_with("import "));
         let policy = format!(
-            "default-src 'none'; script-src '{}'; style-src '{}'; img-src data:; connect-src 'self'; base-uri 'none'; \
-             form-action 'none'; frame-ancestors 'self'; require-trusted-types-for 'script'",
+            "default-src 'none'; script-src '{}'; style-src '{}'; img-src data:; {directives}base-uri 'none'; \
+             form-action 'none'; require-trusted-types-for 'script'",
             hash_source(&script),
             hash_source(&style)
         );
         let html =
-            FRAME.replacen("</style>", &(style + "</style>"), 1).replacen("</script>", &(script + "</script>"), 1);
+            frame.replacen("</style>", &(style + "</style>"), 1).replacen("</script>", &(script + "</script>"), 1);
         Document { html, policy }
     }
+}
+
+/// Returns the self-contained page of `hourmark report`. `json` has the type `ReportData` of `page/report/types.d.ts`.
+pub fn report_page(json: &str) -> String {
+    let Document { html, policy } = Document::of(REPORT_FRAME, REPORT_STYLES, REPORT_MODULES, "");
+    let html = html.replacen("POLICY", &policy, 1);
+    let (before, after) = html.rsplit_once("DATA").expect("the frame ends with the place for the data");
+    // JSON has `<` only in strings. Without it, no name can end the element or open a comment.
+    [before, &json.replace('<', "\\u003c"), after].concat()
 }
 
 /// By lines, which drops the carriage returns of a checkout on Windows: a browser would drop them before it hashes.
@@ -114,7 +136,8 @@ mod tests {
             }
             let text = std::fs::read_to_string(&path).unwrap();
             let is_served = path.extension().is_some_and(|extension| extension == "js" || extension == "css");
-            assert_eq!(MODULES.iter().chain(STYLES).any(|source| *source == text), is_served, "{}", path.display());
+            let sources = [COMPONENTS, MODULES, STYLES, REPORT_MODULES, REPORT_STYLES].concat();
+            assert_eq!(sources.contains(&text.as_str()), is_served, "{}", path.display());
         }
     }
 }

@@ -5,4 +5,5 @@
 mod document;
 mod routes;
 
+pub use document::report_page;
 pub use routes::{endpoints, page};

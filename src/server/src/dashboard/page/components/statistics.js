@@ -25,7 +25,7 @@ export function changeTone(change) {
 }
 
 /** @param {Change | undefined} change @param {Tone} tone */
-function changeBadge(change, tone = changeTone(change)) {
+export function changeBadge(change, tone = changeTone(change)) {
   if (!change) return h("span.change.plain", { title: "No events in the earlier period" }, "–");
   if (change.direction === "within_bounds") return h("span.change.plain", { title: "Within the error bounds of the estimates" }, "same");
   const isHigher = change.direction === "higher";

@@ -1,0 +1,150 @@
+//! Numbers the series of a run, and limits how many there are. A series is a route of an app, or the app's events without a route.
+//!
+//! As in a cluster, the first names get a place, and later ones count as `(other)`. A catalog only grows and a full limit stays full, so
+//! an older copy gives either the same answer or none.
+
+use hashbrown::HashTable;
+use hourmark_model::domain::{ROUTES_MAX, Route};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Further apps count as the app `(other)`. A series takes up to a few KB on each thread.
+pub const APPS_MAX: usize = 50_000;
+
+/// The limit for the routes of all apps together.
+pub const ALL_ROUTES_MAX: usize = 100_000;
+
+/// The series, numbered from 0 in the order of their first events.
+#[derive(Default)]
+pub struct Catalog {
+    index: HashTable<usize>,
+    series: Vec<Series>,
+    app_count: usize,
+    route_count: usize,
+}
+
+/// Each app has a series with an empty route, which comes before its other series.
+pub struct Series {
+    pub app: Box<str>,
+    pub route: Box<str>,
+    pub number: usize,
+    /// Apps are also numbered from 0.
+    pub app_number: usize,
+    /// The number of the app's routes. It is kept in the series with the empty route.
+    route_count: usize,
+}
+
+impl Catalog {
+    /// Returns the series in which an event counts, or `None` if [`Catalog::admit`] has to add it.
+    #[inline]
+    pub fn lookup(&self, app: &str, route: &str) -> Option<&Series> {
+        self.find(app, route).or_else(|| {
+            let (app, route) = self.within_limits(app, route);
+            self.find(app, route)
+        })
+    }
+
+    /// Returns the series in which an event counts, and adds it if it is new.
+    pub fn admit(&mut self, app: &str, route: &str) -> &Series {
+        let number = self.lookup(app, route).map(|series| series.number).unwrap_or_else(|| {
+            let (app, route) = self.within_limits(app, route);
+            if !route.is_empty() && self.find(app, "").is_none() {
+                self.insert(app, "");
+            }
+            self.insert(app, route)
+        });
+        &self.series[number]
+    }
+
+    /// Adds the series that `newer` has gained since this catalog was equal to it.
+    pub fn catch_up(&mut self, newer: &Catalog) {
+        for series in &newer.series[self.series.len()..] {
+            self.insert(&series.app, &series.route);
+        }
+    }
+
+    /// Returns all series, in the order of their numbers.
+    pub fn series(&self) -> &[Series] {
+        &self.series
+    }
+
+    /// Returns whether there were more than [`APPS_MAX`] apps.
+    pub fn has_too_many_apps(&self) -> bool {
+        self.app_count > APPS_MAX
+    }
+
+    #[inline]
+    fn find(&self, app: &str, route: &str) -> Option<&Series> {
+        let is_same = |number: &usize| {
+            let series = &self.series[*number];
+            *series.app == *app && series.route.len() == route.len() && (route.is_empty() || *series.route == *route)
+        };
+        self.index.find(hash(app, route), is_same).map(|number| &self.series[*number])
+    }
+
+    /// Returns the names under which a series that is not in the catalog counts.
+    fn within_limits<'a>(&self, app: &'a str, route: &'a str) -> (&'a str, &'a str) {
+        match self.find(app, "") {
+            None if self.app_count >= APPS_MAX => (Route::OTHER, ""),
+            Some(series) if series.route_count >= ROUTES_MAX => (app, Route::OTHER),
+            _ if !route.is_empty() && self.route_count >= ALL_ROUTES_MAX => (app, Route::OTHER),
+            _ => (app, route),
+        }
+    }
+
+    fn insert(&mut self, app: &str, route: &str) -> usize {
+        let app_number = match self.find(app, "").map(|series| series.number) {
+            Some(first) => {
+                let added = usize::from(route != Route::OTHER);
+                self.route_count += added;
+                self.series[first].route_count += added;
+                self.series[first].app_number
+            }
+            None => {
+                self.app_count += 1;
+                self.app_count - 1
+            }
+        };
+        let number = self.series.len();
+        self.series.push(Series { app: app.into(), route: route.into(), number, app_number, route_count: 0 });
+        let series = &self.series;
+        self.index.insert_unique(hash(app, route), number, |known| hash(&series[*known].app, &series[*known].route));
+        number
+    }
+}
+
+#[inline]
+fn hash(app: &str, route: &str) -> u64 {
+    let of_route = if route.is_empty() { 0 } else { xxh3_64(route.as_bytes()) };
+    // Without the rotation, all series whose route is named like their app would collide.
+    xxh3_64(app.as_bytes()) ^ of_route.rotate_left(17)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn admit(catalog: &mut Catalog, app: &str, route: &str) -> String {
+        let series = catalog.admit(app, route);
+        format!("{} {}", series.app, series.route)
+    }
+
+    #[test]
+    fn names_beyond_each_limit_count_as_other() {
+        let mut catalog = Catalog::default();
+        for number in 0..ALL_ROUTES_MAX {
+            catalog.admit(&(number / ROUTES_MAX).to_string(), &format!("/{}", number % ROUTES_MAX));
+            if number == ROUTES_MAX {
+                assert_eq!(admit(&mut catalog, "0", "/new"), "0 (other)");
+            }
+        }
+        assert_eq!(admit(&mut catalog, "99", "/999"), "99 /999");
+        assert_eq!(admit(&mut catalog, "100", "/new"), "100 (other)");
+        for number in 0..APPS_MAX {
+            catalog.admit(&number.to_string(), "");
+        }
+        assert!(!catalog.has_too_many_apps());
+        assert_eq!(admit(&mut catalog, "new", "/new"), "(other) ");
+        assert!(catalog.has_too_many_apps());
+        assert_eq!(admit(&mut catalog, "7", ""), "7 ");
+    }
+}

@@ -1,0 +1,86 @@
+//! The rollups of a run over time, for charts. The step grows with the run, so that the number of points is bounded.
+
+use super::recorder::{Recorders, Sample};
+use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
+use std::collections::BTreeMap;
+
+/// The first apps of the input have their own charts. All others share one more rollup in each step.
+pub const CHARTED_APPS_MAX: usize = 20;
+
+/// About one point for each pixel of a chart.
+const POINTS_MAX: u64 = 360;
+
+/// The steps in seconds. Each divides the next, so that points can be merged. After the last one, the step doubles.
+const STEPS: [u64; 11] = [1, 5, 10, 30, 60, 300, 600, 1800, 3600, 6 * 3600, 24 * 3600];
+
+/// The steps that have events.
+pub struct Timeline {
+    step_ms: u64,
+    /// By the start of the step in ms, and then by the number of the app.
+    steps: BTreeMap<u64, Recorders>,
+}
+
+/// A finished [`Timeline`].
+#[derive(Debug, Default, PartialEq)]
+pub struct Steps {
+    pub step_ms: u64,
+    /// The start of each step, ascending, with its rollups by the number of the app.
+    pub rollups: Vec<(EventTime, Vec<Rollup>)>,
+}
+
+impl Default for Timeline {
+    fn default() -> Timeline {
+        Timeline { step_ms: STEPS[0] * 1000, steps: BTreeMap::new() }
+    }
+}
+
+impl Timeline {
+    pub fn record(&mut self, app_number: usize, sample: &Sample, sketch: &SketchConfig) {
+        let known = self.steps.len();
+        self.step_at(sample.time.0).record(app_number.min(CHARTED_APPS_MAX), sample, sketch);
+        if self.steps.len() > known {
+            self.fit(sketch);
+        }
+    }
+
+    pub fn merge(&mut self, other: Timeline, sketch: &SketchConfig) {
+        while self.step_ms < other.step_ms {
+            self.coarsen(sketch);
+        }
+        self.add_steps(other.steps, sketch);
+        self.fit(sketch);
+    }
+
+    pub fn finish(self, sketch: &SketchConfig) -> Steps {
+        let rollups = self.steps.into_iter().map(|(start, recorders)| (EventTime(start), recorders.finish(sketch)));
+        Steps { step_ms: self.step_ms, rollups: rollups.collect() }
+    }
+
+    fn step_at(&mut self, ms: u64) -> &mut Recorders {
+        self.steps.entry(ms - ms % self.step_ms).or_default()
+    }
+
+    fn fit(&mut self, sketch: &SketchConfig) {
+        while self.span_ms() >= POINTS_MAX * self.step_ms {
+            self.coarsen(sketch);
+        }
+    }
+
+    /// Returns the time from the start of the first step to the start of the last.
+    fn span_ms(&self) -> u64 {
+        self.steps.keys().next().zip(self.steps.keys().next_back()).map_or(0, |(first, last)| last - first)
+    }
+
+    fn coarsen(&mut self, sketch: &SketchConfig) {
+        let next = STEPS.into_iter().map(|seconds| seconds * 1000).find(|ms| *ms > self.step_ms);
+        self.step_ms = next.unwrap_or(2 * self.step_ms);
+        let steps = std::mem::take(&mut self.steps);
+        self.add_steps(steps, sketch);
+    }
+
+    fn add_steps(&mut self, steps: BTreeMap<u64, Recorders>, sketch: &SketchConfig) {
+        for (start, recorders) in steps {
+            self.step_at(start).merge(recorders, sketch);
+        }
+    }
+}

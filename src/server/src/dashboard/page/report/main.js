@@ -1,0 +1,204 @@
+// The page of `hourmark report --html`. It shows embedded data with the dashboard's components, and makes no requests.
+
+import { percentileLegend, redCharts } from "../components/charts.js";
+import { heatmap, histogram } from "../components/distribution.js";
+import { byId, fill, h } from "../components/dom.js";
+import { counted, durationText, elapsed, spanOf, spanText, whole } from "../components/format.js";
+import { statusCodes } from "../components/outcomes.js";
+import { rankingTable, rowName } from "../components/ranking.js";
+import { PERCENTILES, statisticTiles } from "../components/statistics.js";
+import { timelineOf } from "../components/timeline.js";
+import { card, nameText, pageHeading } from "../components/widgets.js";
+import { conditionsCard, differencesCard } from "./verdicts.js";
+
+/** @type {ReportData} */
+const DATA = JSON.parse(byId("data").textContent ?? "");
+const REPORT = DATA.report;
+/** More points would make a sparkline look like noise. */
+const CURVE_POINTS_MAX = 60;
+
+/** @type {Record<string, (row: TopRow) => number>} */
+const SORT_KEYS = {
+  count: row => row.count,
+  rate: row => row.count,
+  error_rate: row => row.error_rate ?? -1,
+  median: PERCENTILES.p50.of,
+  p95: PERCENTILES.p95.of,
+  p99: PERCENTILES.p99.of,
+  sum: row => row.sum_ms,
+  p95_change: row => (row.change ? (PERCENTILES.p95.change(row.change).ratio ?? Number.MAX_VALUE) : -1),
+};
+
+/** The link's fragment stores `app`, `route`, `by`, `order` and `scale`. @param {string} name */
+function setting(name) {
+  return new URLSearchParams(location.hash.slice(1)).get(name) ?? "";
+}
+
+/** @param {Record<string, string>} changes */
+function reportLink(changes) {
+  const settings = { ...Object.fromEntries(new URLSearchParams(location.hash.slice(1))), ...changes };
+  return `#${new URLSearchParams(Object.entries(settings).filter(([, value]) => value))}`;
+}
+
+/** All timelines cover the whole run. @param {Point[]} points */
+function runTimeline(points) {
+  const all = DATA.total.points;
+  return timelineOf({ from: all[0].from, to: all[all.length - 1].to, points }, DATA.step_ms);
+}
+
+/** Returns the p95 over time, with the highest value of each group of steps. @param {Point[]} points */
+function curveOf(points) {
+  const { steps } = runTimeline(points);
+  const size = Math.ceil(steps.length / CURVE_POINTS_MAX);
+  return Array.from({ length: Math.ceil(steps.length / size) }, (_, index) => {
+    const values = steps.slice(index * size, (index + 1) * size).flatMap(({ point }) => (point ? [PERCENTILES.p95.of(point)] : []));
+    return values.length ? Math.max(...values) : null;
+  });
+}
+
+/** @param {RunSource} source */
+function sourceText(source) {
+  const files = source.files.length > 3 ? counted(source.files.length, "file") : source.files.join(", ");
+  return [nameText(files), ` (${spanText(spanOf(source))})`];
+}
+
+/** @param {ReportRow} row */
+function summaryTiles(row) {
+  const rate = row.rate_per_second === null ? undefined : { perSecond: row.rate_per_second, activeMs: 1000 * REPORT.active_seconds };
+  return statisticTiles(row, rate, "baseline");
+}
+
+/** @param {ReportRow} row @param {ReportCharts} charts */
+function chartCards(row, charts) {
+  const timeline = runTimeline(charts.points);
+  const options = { isLog: Boolean(setting("scale")) };
+  const toggle = () => location.assign(reportLink({ scale: options.isLog ? "" : "log" }));
+  const asides = {
+    rate: h("span.unit", {}, `steps of ${elapsed(DATA.step_ms)}`),
+    duration: h("button.toggle", { "aria-pressed": String(options.isLog), title: "Logarithmic scale", onclick: toggle }, "Log"),
+  };
+  const bars = card(
+    "Latency histogram",
+    [percentileLegend(), h("span.unit.wider", {}, `max ${durationText(row.max_ms)}`)],
+    histogram({ ...row, histogram: charts.histogram }),
+  );
+  const legend = h("span.legend", {}, "fewer", h("i.ramp"), "more requests");
+  return [
+    charts.points.length > 0
+      ? redCharts(timeline, options, asides)
+      : h("p.remark", {}, "Only the first apps of the input have charts over time."),
+    h("div.charts.distribution", {}, charts === DATA.total ? [card("Latency heatmap", legend, heatmap(timeline, options)), bars] : bars),
+  ];
+}
+
+/**
+ * @param {"App" | "Route"} subject
+ * @param {ReportRow[]} rows
+ * @param {number} count including the rows that the page does not have
+ * @param {(name: string) => string} rowHref
+ * @param {(string | false)[]} notes
+ */
+function rowsCard(subject, rows, count, rowHref, notes) {
+  const by = setting("by") === "name" || Object.hasOwn(SORT_KEYS, setting("by")) ? setting("by") : "count";
+  const order = setting("order") || (by === "name" ? "asc" : "desc");
+  const ascending = rows.toSorted((one, other) =>
+    by === "name" ? rowName(one).localeCompare(rowName(other)) : SORT_KEYS[by](one) - SORT_KEYS[by](other),
+  );
+  const ranking = rankingTable(order === "asc" ? ascending : ascending.toReversed(), {
+    subject,
+    rates: new Map(rows.flatMap(row => (row.rate_per_second === null ? [] : [[rowName(row), row.rate_per_second]]))),
+    findings: new Map(),
+    sorting: { by, order },
+    sortHref: next => reportLink({ by: next, order: next === by ? (order === "asc" ? "desc" : "asc") : "" }),
+    rowHref,
+  });
+  const remarks = [rows.length < count && `Showing the busiest ${whole(rows.length)}. The JSON and CSV outputs have all.`, ...notes];
+  return card(
+    counted(count, subject.toLowerCase()),
+    null,
+    h(`div.${subject === "Route" ? "untimed" : ""}`, {}, ranking),
+    remarks.some(Boolean) && h("footer", {}, h("span", {}, remarks.filter(Boolean).join(" "))),
+  );
+}
+
+/** @param {ReportApp} app */
+function routesCard(app) {
+  return (
+    app.route_count > 0 &&
+    rowsCard("Route", app.routes, app.route_count, route => reportLink({ app: app.app_id, route }), [
+      app.count_without_route > 0 && `${counted(app.count_without_route, "request")} had no route.`,
+      app.overflowed && "The app has too many routes, so some count as “(other)”.",
+    ])
+  );
+}
+
+/** @param {string} app @param {string | null | undefined} route */
+function nameOf(app, route) {
+  return route ? `${app} · ${route}` : app;
+}
+
+/** Compares apps and their routes with the baseline. @param {ReportApp[]} apps @param {NonNullable<RunReport["missing"]>} missing */
+function baselineCard(apps, missing) {
+  /** @type {[string, Compared][]} */
+  const subjects = [];
+  for (const app of apps) {
+    // Such a route only repeats the numbers of its app.
+    const routes = app.routes.filter(route => route.count < app.count);
+    for (const row of [app, ...routes]) subjects.push([nameOf(app.app_id, row.route), row]);
+  }
+  const names = missing.map(({ app_id, route }) => nameOf(app_id, route));
+  return REPORT.compared && differencesCard(subjects, names);
+}
+
+/** @param {ReportRow} row */
+function statusCard(row) {
+  return Object.keys(row.statuses ?? {}).length > 0 && card("Status codes", null, statusCodes(row));
+}
+
+function runContent() {
+  const total = { ...REPORT.total, change: REPORT.change };
+  const rows = REPORT.apps.map((app, index) => ({ ...app, curve: curveOf(DATA.apps[index].points) }));
+  return [
+    summaryTiles(total),
+    conditionsCard(REPORT.conditions),
+    chartCards(total, DATA.total),
+    rowsCard("App", rows, REPORT.app_count, app => reportLink({ app }), []),
+    REPORT.app_count === 1 && routesCard(REPORT.apps[0]),
+    baselineCard(REPORT.apps, REPORT.missing ?? []),
+    statusCard(total),
+  ];
+}
+
+/** @param {ReportApp} app */
+function appContent(app) {
+  const charts = REPORT.app_count === 1 ? DATA.total : DATA.apps[REPORT.apps.indexOf(app)];
+  const missing = (REPORT.missing ?? []).filter(({ app_id }) => app_id === app.app_id);
+  return [summaryTiles(app), chartCards(app, charts), routesCard(app), baselineCard([app], missing), statusCard(app)];
+}
+
+/** @param {string} app @param {Child} text */
+function crumb(app, text) {
+  return [h("a.back", { href: reportLink({ app, route: "" }) }, text), " "];
+}
+
+function renderReport() {
+  const app = REPORT.apps.find(one => one.app_id === setting("app"));
+  const route = app?.routes.find(one => one.route === setting("route"));
+  const title = app
+    ? [crumb("", "All apps"), route ? [crumb(app.app_id, nameText(app.app_id)), nameText(rowName(route))] : nameText(app.app_id)]
+    : "All apps";
+  fill(byId("heading"), pageHeading(title, [sourceText(REPORT), REPORT.compared && [" vs. ", sourceText(REPORT.compared)]]));
+  if (route) fill(byId("content"), [summaryTiles(route), statusCard(route)]);
+  else fill(byId("content"), app ? appContent(app) : runContent());
+}
+
+let shownApp = setting("app");
+document.body.classList.toggle("compared", Boolean(REPORT.compared));
+addEventListener("hashchange", () => {
+  renderReport();
+  if (shownApp !== setting("app")) scrollTo(0, 0);
+  shownApp = setting("app");
+});
+// A canvas does not follow the theme by itself.
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", renderReport);
+renderReport();

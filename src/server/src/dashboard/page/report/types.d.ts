@@ -1,0 +1,37 @@
+// The data that `hourmark report --html` embeds in its page.
+
+interface RunSource extends Period {
+  files: string[];
+  active_seconds: number;
+}
+interface ReportRow extends TopRow {
+  rate_per_second: number | null;
+}
+interface ReportApp extends ReportRow {
+  app_id: string;
+  routes: ReportRow[];
+  route_count: number;
+  count_without_route: number;
+  overflowed: boolean;
+}
+interface RunReport extends RunSource {
+  app_count: number;
+  apps: ReportApp[];
+  total: ReportRow;
+  change?: Comparison;
+  compared?: RunSource;
+  missing?: { app_id: string; route: string | null }[];
+  conditions: { condition: string; failed: boolean; reasons: string[] }[];
+}
+/** `points` is empty for an app without charts over time. Only the points of the total have histograms. */
+interface ReportCharts {
+  histogram: Bucket[];
+  points: Point[];
+}
+/** `apps` is in the order of `report.apps`. */
+interface ReportData {
+  report: RunReport;
+  step_ms: number;
+  total: ReportCharts;
+  apps: ReportCharts[];
+}

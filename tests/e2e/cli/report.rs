@@ -1,0 +1,153 @@
+//! `hourmark report`, which needs no server.
+
+use super::{file, hourmark};
+use crate::support::single;
+use serde_json::{Value, json};
+use std::io::Write as _;
+
+/// 2025-03-10T12:00:00Z.
+const START_MS: u64 = 1_741_608_000_000;
+
+fn event(app: &str, route: &str, offset_ms: u64, value_ms: u64, status: u16) -> String {
+    let timestamp = START_MS + offset_ms;
+    json!({"app_id": app, "timestamp": timestamp, "response_time_ms": value_ms, "route": route, "status": status})
+        .to_string()
+        + "\n"
+}
+
+/// 100 seconds in which 2% of the requests of `shop` fail. Its route `/pay` takes `pay_ms`.
+fn load_test(pay_ms: u64) -> String {
+    let mut lines = String::new();
+    for number in 0..1000 {
+        let (route, value_ms) = if number % 2 == 0 { (format!("/cart/{number}"), 20) } else { ("/pay".into(), pay_ms) };
+        lines += &event("shop", &route, number * 100, value_ms + number % 7, if number % 50 == 0 { 500 } else { 200 });
+    }
+    lines + &event("mail", "/send", 100_000, 900, 200)
+}
+
+#[tokio::test]
+async fn the_numbers_are_those_of_a_cluster() {
+    let mut lines = load_test(100);
+    lines.extend((0..1100).map(|number| event("scanned", &format!("/p{number}"), number, number, 404)));
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    node.post_surely("test", 0, &lines);
+    let report = hourmark(&["report"], lines.as_bytes()).await.json();
+
+    let assert_same = |top: &Value, own: &Value| {
+        for (name, value) in top.as_object().unwrap().iter().filter(|(name, _)| *name != "late") {
+            assert_eq!(own[name], *value, "{name} of {top}");
+        }
+    };
+    let named = |rows: &Value, key: &str, name: &Value| {
+        rows.as_array().unwrap().iter().find(|row| row[key] == *name).unwrap().clone()
+    };
+    let top = node.query("/v1/top?from=2025-03-10&to=2025-03-11");
+    assert_same(&top["total"], &report["total"]);
+    for app in top["apps"].as_array().unwrap() {
+        assert_same(app, &named(&report["apps"], "app_id", &app["app_id"]));
+    }
+    for app in ["shop", "scanned"] {
+        let top = node.query(&format!("/v1/top?from=2025-03-10&to=2025-03-11&app_id={app}&group_by=route&by=count"));
+        let own = named(&report["apps"], "app_id", &app.into());
+        assert_eq!((&own["route_count"], &own["overflowed"]), (&top["route_count"], &top["overflowed"]));
+        for route in top["routes"].as_array().unwrap() {
+            assert_same(route, &named(&own["routes"], "route", &route["route"]));
+        }
+    }
+    assert_eq!(report["total"]["rate_per_second"], 21.01);
+}
+
+#[tokio::test]
+async fn conditions_decide_the_exit_code_and_never_pass_unchecked() {
+    let full = load_test(100);
+    let bare = r#"{"app_id":"a","timestamp":"2025-03-10T12:00:00Z","response_time_ms":1}"#;
+    let mixed = full.clone() + &event("batch", "", 0, 5000, 200);
+    let cases = [
+        (full.as_str(), "p95>300ms", 0, "passed"),
+        (full.as_str(), "app:p95>0.3s", 1, "p95 = 900 ms in app \"mail\""),
+        (full.as_str(), "app:errors>2%", 0, "passed"),
+        (full.as_str(), "app:errors >= 2%", 1, "errors = 2% in app \"shop\""),
+        (full.as_str(), "route:errors>19", 1, "errors = 20 in route \"/cart/{id}\""),
+        (mixed.as_str(), "route:max>1s", 1, "max = 5000 ms in app \"batch\""),
+        (full.as_str(), "rate<11/s", 1, "rate = 10.01/s"),
+        (full.as_str(), "errors>0.01", 2, "percentage"),
+        (full.as_str(), "p95", 2, "quotes"),
+        (bare, "errors>1%", 1, "cannot be checked"),
+        (bare, "route:max>1s", 1, "cannot be checked"),
+        (bare, "rate>1", 1, "cannot be checked"),
+        ("", "p95>300ms", 1, "stdin"),
+    ];
+    for (input, condition, code, message) in cases {
+        let ran = hourmark(&["report", "--fail-if", condition], input.as_bytes()).await;
+        assert!(ran.code == code && ran.stderr.contains(message), "{condition}: {} {}", ran.code, ran.stderr);
+    }
+}
+
+#[tokio::test]
+async fn offsets_count_from_the_earliest_event_wherever_it_is() {
+    // Newest first, and longer than a chunk.
+    let lines: String = (0..7000).rev().map(|number| event("shop", "/", number * 100, 5, 200)).collect();
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(lines.as_bytes()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = file(&directory, "run.ndjson.gz", &gzip.finish().unwrap());
+    let ran = hourmark(&["report", "--baseline", &path, "--from", "2m", "--to", "5m"], lines.as_bytes()).await;
+    let report = ran.json();
+    assert_eq!([&report["total"]["count"], &report["change"]["before"]["count"]], [1800, 1800]);
+    assert_eq!(report["from"], "2025-03-10T12:02:00.000Z");
+
+    let ran = hourmark(&["report", &path, "--from", "2025-03-10 13:11", "--tz", "Europe/Paris"], b"").await;
+    assert_eq!(ran.json()["total"]["count"], 400);
+    let ran = hourmark(&["report", &path, "--from", "2025-03-11T00:00:00Z"], b"").await;
+    assert!(ran.code == 3 && ran.stderr.contains("the events are from 2025-03-10T12:00"), "{}", ran.stderr);
+}
+
+#[tokio::test]
+async fn a_baseline_shows_which_differences_are_beyond_chance() {
+    let directory = tempfile::tempdir().unwrap();
+    let baseline = file(&directory, "old.ndjson", (load_test(100) + &event("gone", "/", 0, 1, 200)).as_bytes());
+    let lines = load_test(300);
+    let report = hourmark(&["report", "--baseline", &baseline], lines.as_bytes()).await.json();
+    let routes = &report["apps"][0]["routes"];
+    assert_eq!([&routes[0]["route"], &routes[1]["route"]], ["/cart/{id}", "/pay"]);
+    assert_eq!([0, 1].map(|route| &routes[route]["change"]["median"]["is_significant"]), [false, true]);
+    assert_eq!(report["missing"], json!([{"app_id": "gone", "route": null}]));
+
+    let table = hourmark(&["report", "--baseline", &baseline, "-o", "table"], lines.as_bytes()).await.stdout;
+    let is_marked = |route: &str| table.lines().any(|line| line.contains(route) && line.contains('*'));
+    assert!(is_marked("/pay") && !is_marked("/cart") && table.contains("Only in the baseline: gone"), "{table}");
+}
+
+#[tokio::test]
+async fn names_stay_text_in_every_output() {
+    let lines = event("=a|`</script>\u{202e}", "", 0, 1, 200);
+    let directory = tempfile::tempdir().unwrap();
+    let html = file(&directory, "report.html", b"");
+    for (format, name) in [
+        ("table", "=a|`</script>\\u{202e} "),
+        ("csv", "app,'=a|`</script>\u{202e},"),
+        ("markdown", "| `` =a\\|`</script>\\u{202e} `` |"),
+    ] {
+        let ran = hourmark(&["report", "-o", format, "--html", &html], lines.as_bytes()).await;
+        assert!(ran.code == 0 && ran.stdout.contains(name), "{}{}", ran.stdout, ran.stderr);
+    }
+    assert!(std::fs::read_to_string(&html).unwrap().contains("=a|`\\u003c/script>"));
+}
+
+#[tokio::test]
+async fn lines_that_do_not_count_are_reported_and_inputs_are_not_overwritten() {
+    let lines = load_test(100) + "nonsense\n";
+    let directory = tempfile::tempdir().unwrap();
+    let path = file(&directory, "run.ndjson", lines.as_bytes());
+    let ran = hourmark(&["report", &path, "--exclude", "/pay"], b"").await;
+    assert_eq!((ran.code, ran.json()["total"]["count"].as_u64()), (1, Some(501)));
+    assert!(ran.stderr.contains("line 1002: ") && ran.stderr.contains("left out 500 excluded"), "{}", ran.stderr);
+
+    let ran = hourmark(&["report", &path, "-"], b"").await;
+    assert!(ran.stderr.contains("warning: stdin has no events"), "{}", ran.stderr);
+
+    assert_eq!(hourmark(&["report", &path, "--html", &path], b"").await.code, 2);
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), lines);
+}
