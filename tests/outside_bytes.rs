@@ -104,3 +104,8 @@ fn a_snapshot_is_refused_or_installed_whole() {
 fn keys_and_certificates_are_refused_or_understood() {
     holds("secrets", fuzz::secrets::check);
 }
+
+#[test]
+fn an_otlp_export_is_rejected_whole_or_each_span_has_one_result() {
+    holds("otlp", fuzz::otlp::check);
+}

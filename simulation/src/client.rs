@@ -96,6 +96,18 @@ impl Client {
         headers: &[(&str, &str)],
         body: String,
     ) -> Result<Answer, String> {
+        self.send_bytes(host, method, path, headers, Bytes::from(body)).await
+    }
+
+    /// Like [`Client::send`], for a body that need not be text.
+    pub async fn send_bytes(
+        &self,
+        host: &str,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Answer, String> {
         let exchange = self.exchange(host, method, path, headers, body);
         let answer = match tokio::time::timeout(TIMEOUT, exchange).await {
             Ok(answer) => answer,
@@ -251,7 +263,7 @@ impl Client {
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
-        body: String,
+        body: Bytes,
     ) -> Result<Answer, String> {
         let stream = TcpStream::connect((host, HTTP_PORT)).await.map_err(|error| error.to_string())?;
         let (mut sender, connection) =
@@ -263,7 +275,7 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Full::new(Bytes::from(body))).map_err(|error| error.to_string())?;
+        let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
         // Drives the connection in the same future as the request, so that dropping the future ends both.
         let answered = async {
             let answer = sender.send_request(request).await.map_err(|error| error.to_string())?;

@@ -61,6 +61,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("damaged_log_refused", "a node with a damaged log fails to start and is forcibly removed"),
     required("retry_was_duplicate", "a request is counted but not acknowledged, and its retry is a duplicate"),
     optional("body_was_duplicate", "a repeated request without a sequence number is recognized by its body"),
+    required("export_retried", "an OTLP export whose outcome is unknown is retried and acknowledged"),
     required("retry_after_leader_change", "a retry succeeds after a partition's leader has changed"),
     required("request_refused", "a request is temporarily rejected and retried"),
     required("outcome_unknown", "a client never learns whether its request was counted"),

@@ -79,7 +79,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         };
         all.iter().filter(is_let_in).map(String::as_str).collect::<Vec<_>>()
     };
-    assert_eq!(passing(&writer), ["POST /v1/events"]);
+    assert_eq!(passing(&writer), ["POST /v1/events", "POST /v1/logs", "POST /v1/metrics", "POST /v1/traces"]);
     assert!(
         passing(&reader)
             .iter()
@@ -96,9 +96,12 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "GET /v1/export",
         "GET /v1/hours",
         "GET /v1/hours/2026-01-01T12",
+        "POST /v1/logs",
+        "POST /v1/metrics",
         "GET /v1/series",
         "GET /v1/summary",
         "GET /v1/top",
+        "POST /v1/traces",
     ];
     assert_eq!(passing(&tenant), unnamed);
     assert_eq!(ask(node, &reader, "GET /v1/apps/9/hours/2026-01-01T12", "").body["count"], 1);

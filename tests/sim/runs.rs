@@ -105,3 +105,15 @@ fn minutes_expire_under_faults_by_retention_and_by_disk_budget() {
         assert!(report.contains("minutes_expired"), "{report}");
     });
 }
+
+#[test]
+fn retried_otlp_exports_count_once() {
+    // Nearly every seed reaches the situation, but a change to the product changes which ones do.
+    let is_reached = (1..=10).any(|seed| {
+        let ran = simulate(&["--scenario", "otlp-retries", "--seed", &seed.to_string(), "-o", "json"]);
+        let report = text(&ran.stdout);
+        assert!(ran.status.success(), "{report}{}", text(&ran.stderr));
+        report.contains("export_retried")
+    });
+    assert!(is_reached, "no seed of otlp-retries retries an export");
+}

@@ -9,6 +9,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-readers",
     "hourmark-auth",
     "hourmark-ingest",
+    "hourmark-otlp",
     "hourmark-aggregate",
     "hourmark-store",
     "hourmark-query",

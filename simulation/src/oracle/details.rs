@@ -62,6 +62,11 @@ impl Details {
         self.route.map(|(_, name)| name)
     }
 
+    /// Returns the ID that is sent in place of `{id}` in the route.
+    pub fn id(self) -> u16 {
+        self.id
+    }
+
     /// Returns how the request ended.
     pub fn kind(self) -> Kind {
         self.outcome.1

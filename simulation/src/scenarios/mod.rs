@@ -82,6 +82,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: network::lossy_network,
     },
     Scenario {
+        name: "otlp-retries",
+        about: "OTLP exporters retry while responses are lost, a leader is killed and all nodes lose power",
+        plan: network::otlp_retries,
+    },
+    Scenario {
         name: "rolling-restart",
         about: "the nodes are shut down gracefully and restarted, one at a time",
         plan: processes::rolling_restart,

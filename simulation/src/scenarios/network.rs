@@ -1,7 +1,7 @@
 //! Networks that split, lose and delay.
 
 use super::draw::{leader, random};
-use crate::schedule::{Fault, Plan, Who};
+use crate::schedule::{Fault, Load, Plan, Who};
 use rand::RngExt;
 
 pub(super) fn leader_isolated(seed: u64) -> Plan {
@@ -68,4 +68,15 @@ pub(super) fn lossy_network(seed: u64) -> Plan {
     Plan::new("lossy-network", seed, 40_000)
         .at(1000, Fault::Loss { permille: 200, ms: 20_000 })
         .at(25_000, Fault::Loss { permille: 500, ms: 8000 })
+}
+
+pub(super) fn otlp_retries(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("otlp-retries", seed, 15_000);
+    plan.load = Load { producers: 4, exporters: 3, careless: 0, audits: true, apps: 6, ..Load::default() };
+    // Slow disks keep exports in flight for longer, so that the faults hit them.
+    plan.world.disk_ms = (10, 80);
+    plan.at(1000, Fault::Loss { permille: 100, ms: 2000 })
+        .at(random.random_range(4000..5000), Fault::Kill { who: leader(&mut random), down_ms: 1500 })
+        .at(random.random_range(9000..10_000), Fault::PowerCutAll { down_ms: 500 })
 }

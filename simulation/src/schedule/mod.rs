@@ -54,6 +54,9 @@ pub struct Load {
     /// Whether every second producer, starting with the first, sends `deduplicate=true` instead of its identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deduplicates: bool,
+    /// How many of the producers, starting with the first, export OTLP spans instead.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub exporters: u64,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -286,6 +289,7 @@ impl Default for Load {
         Load {
             producers: 3,
             deduplicates: false,
+            exporters: 0,
             careless: 1,
             readers: 1,
             rude: 0,

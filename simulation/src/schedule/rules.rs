@@ -26,6 +26,7 @@ impl Plan {
                 !self.has_certificates() || self.nodes_in_the_end() == self.nodes,
                 "a plan with certificates cannot add nodes",
             ),
+            (self.load.exporters <= self.load.producers, "exporters must be at most producers"),
             (self.load.apps >= 1 && self.load.events_max >= 1, "apps and events_max must be at least 1"),
             (
                 self.load.apps <= 1000 && self.load.events_max <= 4000,

@@ -66,6 +66,9 @@ const KINDS: [Kind; 24] = [
 /// Share of plans with a client that erases. The others keep logs that are never scrubbed.
 const ERASURES: f64 = 0.6;
 
+/// Share of plans, of those without clock jumps, in which one producer exports OTLP spans.
+const EXPORTERS: f64 = 0.3;
+
 /// Limit for kinds in one plan.
 const KINDS_MAX: usize = 6;
 
@@ -165,6 +168,9 @@ pub fn plan(seed: u64) -> Plan {
     add_copies(&mut random, &mut plan);
     plan.load.minute_retention_hours = pick(&mut random, &[None, None, None, Some(1)]);
     plan.load.minute_disk_kib = pick(&mut random, &[None, None, None, None, Some(16), Some(256)]);
+    // Clocks that jump by hours may rightly make the cluster forget a body.
+    let has_jumps = plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
+    plan.load.exporters = u64::from(!has_jumps && random.random_bool(EXPORTERS));
     plan.sorted()
 }
 
@@ -194,6 +200,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     Load {
         producers: random.random_range(1..=3),
         deduplicates: false,
+        exporters: 0,
         careless: random.random_range(0..=1),
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),

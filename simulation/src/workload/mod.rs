@@ -4,9 +4,11 @@ mod actor;
 mod auditor;
 mod careless;
 mod eraser;
+mod exporter;
 mod judge;
 mod keyholder;
 mod operator;
+mod otlp;
 mod producer;
 mod reader;
 mod rude;
@@ -28,7 +30,10 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         number += 1;
         Actor::new(shared, kind, number)
     };
-    for _ in 0..load.producers {
+    for _ in 0..load.exporters {
+        running.push(Box::pin(exporter::run(actor("exporter"))));
+    }
+    for _ in load.exporters..load.producers {
         running.push(Box::pin(producer::run(actor("producer"))));
     }
     for _ in 0..load.careless {

@@ -13,7 +13,7 @@ mod table;
 pub mod telemetry;
 
 pub use setting::Setting;
-pub use settings::Config;
+pub use settings::{Config, OtlpConfig};
 pub use table::SETTINGS;
 
 use hourmark_model::domain::{format_bytes, format_duration};

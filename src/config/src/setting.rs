@@ -4,11 +4,15 @@ use super::settings::Config;
 use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
+use hourmark_readers::RoutePattern;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// A secret that people make up must be at least as long as 128 random bits in base64.
 const SECRET_LENGTH_MIN: usize = 22;
+
+/// The standard ports of OTLP over gRPC and over HTTP.
+const OTLP_PORTS: [u16; 2] = [4317, 4318];
 
 /// One setting of a node.
 #[derive(Debug)]
@@ -38,6 +42,8 @@ pub(crate) enum Kind {
     Address(fn(&mut Config) -> &mut String),
     Addresses(fn(&mut Config) -> &mut Vec<String>),
     Origins(fn(&mut Config) -> &mut Vec<String>),
+    OtlpAddresses,
+    OtlpExclude,
     Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
     DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
     Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
@@ -64,7 +70,7 @@ impl Setting {
             Kind::Text(field) | Kind::File(field) | Kind::Dialled(field) | Kind::Address(field) => {
                 field(&mut config).clone()
             }
-            Kind::Secret(_) => String::new(),
+            Kind::Secret(_) | Kind::OtlpAddresses | Kind::OtlpExclude => String::new(),
             Kind::Switch(field) => field(&mut config).to_string(),
             Kind::LogFormat(field) => field(&mut config).name().to_owned(),
             Kind::Count(field, _) => field(&mut config).to_string(),
@@ -95,6 +101,8 @@ impl Setting {
             Kind::Address(_) => "`host:port` (port 0 selects a free port)".into(),
             Kind::Addresses(_) => "a list of `host:port` addresses".into(),
             Kind::Origins(_) => "a list of origins such as `https://example.com:8443`, or `*` for any origin".into(),
+            Kind::OtlpAddresses => "a list of hosts or `host:port` addresses".into(),
+            Kind::OtlpExclude => "a list of route patterns such as `/health*` or `OPTIONS *`".into(),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
             Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
             Kind::Bytes(_, range) => {
@@ -116,6 +124,8 @@ impl Setting {
             Kind::LogFormat(_) => "FORMAT",
             Kind::Dialled(_) | Kind::Address(_) | Kind::Addresses(_) => "HOST:PORT",
             Kind::Origins(_) => "ORIGIN",
+            Kind::OtlpAddresses => "HOST[:PORT]",
+            Kind::OtlpExclude => "PATTERN",
             Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
             Kind::Bytes(..) => "SIZE",
             Kind::Integer(..) | Kind::Count(..) | Kind::Ratio(..) => "NUMBER",
@@ -139,7 +149,7 @@ impl Setting {
 
     /// Whether it takes several values.
     pub fn is_list(&self) -> bool {
-        matches!(self.kind, Kind::Addresses(_) | Kind::Origins(_))
+        matches!(self.kind, Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude)
     }
 
     /// Parses `values` and sets its field. The error describes the valid values.
@@ -162,6 +172,12 @@ impl Setting {
         match &self.kind {
             Kind::Addresses(field) => *field(config) = items.map(member_address).collect::<Result<_, _>>()?,
             Kind::Origins(field) => *field(config) = items.map(origin).collect::<Result<_, _>>()?,
+            Kind::OtlpAddresses => {
+                config.otlp.addresses = items.map(otlp_addresses).collect::<Result<Vec<_>, _>>()?.concat();
+            }
+            Kind::OtlpExclude => {
+                config.otlp.exclude = items.map(str::parse::<RoutePattern>).collect::<Result<Vec<_>, _>>()?;
+            }
             _ => unreachable!("{} is no list", self.name),
         }
         Ok(())
@@ -181,7 +197,7 @@ impl Setting {
             Kind::Dialled(field) => *field(config) = member_address(text).ok()?,
             Kind::Count(field, range) => *field(config) = within(text.parse().ok()?, range)?,
             Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,
-            Kind::Addresses(_) | Kind::Origins(_) => return None,
+            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude => return None,
             Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,
             Kind::DurationOrOff(field, _) if text == "off" => *field(config) = None,
             Kind::DurationOrOff(field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
@@ -201,6 +217,20 @@ fn member_address(text: &str) -> Result<String, String> {
     match port(text) {
         Some(1..) => Ok(text.to_owned()),
         _ => Err(format!("{text:?} is not a valid address; expected host:port, such as 10.0.0.5:3601")),
+    }
+}
+
+/// A host alone stands for both standard ports. Port 0 is invalid, because nothing would report the selected port.
+fn otlp_addresses(text: &str) -> Result<Vec<String>, String> {
+    let addresses = match port(text) {
+        Some(_) => vec![text.to_owned()],
+        None => OTLP_PORTS.iter().map(|port| format!("{text}:{port}")).collect(),
+    };
+    match port(&addresses[0]) {
+        Some(1..) => Ok(addresses),
+        _ => {
+            Err(format!("{text:?} is not a valid address; expected a host or host:port, such as 0.0.0.0 or [::1]:4317"))
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
+use hourmark_readers::RoutePattern;
 use std::time::Duration;
 
 /// The settings of one node. [`SETTINGS`](super::SETTINGS) says what each means.
@@ -100,6 +101,18 @@ pub struct Config {
     pub log_filter: String,
     /// How log messages are written.
     pub log_format: LogFormat,
+    /// The settings for OpenTelemetry exporters.
+    pub otlp: OtlpConfig,
+}
+
+/// The settings whose names begin with `otlp_`.
+#[non_exhaustive]
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct OtlpConfig {
+    /// `host:port` of each port that serves OTLP besides the HTTP port.
+    pub addresses: Vec<String>,
+    /// The routes whose spans are not counted.
+    pub exclude: Vec<RoutePattern>,
 }
 
 impl Default for Config {
@@ -149,6 +162,7 @@ impl Default for Config {
             threads: 0,
             log_filter: crate::telemetry::FILTER_DEFAULT.into(),
             log_format: LogFormat::Text,
+            otlp: OtlpConfig::default(),
         }
     }
 }

@@ -200,6 +200,26 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Origins(|config| &mut config.cors_origins),
     },
     Setting {
+        name: "otlp_addr",
+        what: "Additional addresses to listen on for OpenTelemetry exporters. A host without a port means the standard \
+               ports 4317 and 4318. Each port accepts OTLP over both gRPC and HTTP, with the API keys and TLS settings \
+               of the HTTP port, and serves no queries.",
+        why: "The HTTP port always accepts OTLP. The standard ports are closed by default, because a collector on the \
+              same machine may use them.",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::OtlpAddresses,
+    },
+    Setting {
+        name: "otlp_exclude",
+        what: "Routes whose spans are not counted, such as health checks. A `*` matches any text, and a pattern can \
+               begin with a method. Give all nodes the same patterns.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::OtlpExclude,
+    },
+    Setting {
         name: "max_future",
         what: "How far an event's timestamp can be ahead of this node's clock. Later events are rejected with \
                `timestamp_in_future`.",

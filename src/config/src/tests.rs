@@ -105,6 +105,10 @@ fn a_wrong_value_names_setting_value_origin_and_what_is_taken() {
         ("http_addr", "http://127.0.0.1:3600"),
         ("http_addr", "::1:99999"),
         ("join", "a:0"),
+        ("otlp_addr", "a:0"),
+        ("otlp_addr", "http://a"),
+        ("otlp_addr", "::1"),
+        ("otlp_exclude", "/a,,/b"),
         ("join", "a:1,,b:2"),
         ("relative_accuracy", "0.001"),
         ("relative_accuracy", "NaN"),
@@ -133,6 +137,12 @@ fn settings_that_do_not_go_together_are_refused() {
         let message = refusal(&given);
         assert!(message.contains(part), "{given:?}: {message}");
     }
+}
+
+#[test]
+fn an_otlp_host_stands_for_both_standard_ports() {
+    let config = Config::load(&flags(&[("otlp_addr", "[::1],0.0.0.0:5317")]), nothing, None).unwrap();
+    assert_eq!(config.otlp.addresses, ["[::1]:4317", "[::1]:4318", "0.0.0.0:5317"]);
 }
 
 #[test]

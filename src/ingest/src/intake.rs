@@ -15,7 +15,7 @@ mod delivery;
 mod source;
 mod translate;
 
-pub use source::{BodyHash, Source};
+pub use source::{BodyHash, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 
 use super::admission::{Admission, Overloaded, Permit};

@@ -37,10 +37,12 @@ impl AccessMetrics {
             metrics.without_key.clone(),
         );
         registry.register("plain", "Requests allowed without TLS", metrics.plain.clone());
-        for (number, (port, protection)) in
-            [("http", "authentication"), ("cluster", "mutual TLS")].into_iter().enumerate()
+        for (number, (port, addresses, protection)) in
+            [("http", "http_addr or otlp_addr", "authentication"), ("cluster", "cluster_addr", "mutual TLS")]
+                .into_iter()
+                .enumerate()
         {
-            let help = format!("1 if {port}_addr listens beyond loopback without {protection}, otherwise 0");
+            let help = format!("1 if {addresses} listens beyond loopback without {protection}, otherwise 0");
             registry.register(format!("{port}_exposed"), help, metrics.exposed[number].clone());
             let help = format!("Unix time at which the certificate of {port}_addr expires, or 0 without a certificate");
             let expiry = metrics.expiry[number].clone();

@@ -9,12 +9,14 @@
 mod access;
 mod exposition;
 mod gauges;
+mod otlp;
 mod overload;
 mod rejections;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;
 pub use gauges::{GaugeCollector, Gauges, MemberGauges, MinuteGauges, PartitionGauges};
+pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
 pub use rejections::RejectionCounts;
 
@@ -34,6 +36,8 @@ pub type Level = Gauge<u64, AtomicU64>;
 pub struct Metrics {
     /// Receiving events.
     pub ingest: IngestMetrics,
+    /// What OpenTelemetry exporters send besides requests.
+    pub otlp: OtlpMetrics,
     /// Aggregating events into rollups.
     pub aggregate: AggregateMetrics,
     /// The stored rollups of this node's replicas.
@@ -149,6 +153,7 @@ impl Metrics {
         let board = GaugeCollector::default();
         let overload = Overload::default();
         let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"), &overload);
+        let otlp = OtlpMetrics::register(registry.sub_registry_with_prefix("otlp"));
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
         let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
         let query = QueryMetrics::register(registry.sub_registry_with_prefix("query"), &overload);
@@ -156,7 +161,7 @@ impl Metrics {
         let http = HttpMetrics::register(registry.sub_registry_with_prefix("http"), &overload);
         registry.register_collector(Box::new(overload));
         registry.register_collector(Box::new(board.clone()));
-        Metrics { ingest, aggregate, store, query, access, http, board, registry: Arc::new(registry) }
+        Metrics { ingest, otlp, aggregate, store, query, access, http, board, registry: Arc::new(registry) }
     }
 
     /// Formats all metrics for `/metrics`.
@@ -339,7 +344,7 @@ mod tests {
     const SECTIONS: [(&str, &[&str]); 8] = [
         ("Cluster", &["cluster"]),
         ("Node", &["node", "http"]),
-        ("Ingest", &["ingest"]),
+        ("Ingest", &["ingest", "otlp"]),
         ("Aggregation", &["aggregate"]),
         ("Partitions", &["partition"]),
         ("Storage", &["disk", "log", "store"]),

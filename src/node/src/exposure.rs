@@ -10,6 +10,7 @@ use hourmark_server::access::KeyGate;
 pub struct Exposure {
     /// The addresses that are beyond loopback.
     http: Option<String>,
+    otlp: Option<String>,
     nodes: Option<String>,
     has_https: bool,
     gate: KeyGate,
@@ -21,18 +22,23 @@ impl Exposure {
     /// That of the node with these settings. Logs what is open.
     pub fn announce(config: &Config, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
         let (http, nodes) = (beyond_loopback(&config.http_addr), beyond_loopback(&config.cluster_addr));
+        let otlp = config.otlp.addresses.iter().map(String::as_str).find_map(beyond_loopback);
         let (gate, cluster, metrics) = (gate.clone(), cluster.clone(), metrics.clone());
-        let exposure = Exposure { http, nodes, has_https: !config.tls_cert.is_empty(), gate, cluster, metrics };
+        let exposure = Exposure { http, otlp, nodes, has_https: !config.tls_cert.is_empty(), gate, cluster, metrics };
         exposure.warnings().into_iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
         exposure
     }
 
-    /// What is wrong with the HTTP port, and with the port for nodes.
+    /// What is wrong with the ports for clients, and with the port for nodes.
     fn warnings(&self) -> [Option<String>; 2] {
-        let http = self.http.as_ref().filter(|_| !self.gate.is_closed()).map(|address| {
+        let open = match (&self.http, &self.otlp) {
+            (Some(address), _) => Some((address, "read, write and erase data")),
+            (None, otlp) => otlp.as_ref().map(|address| (address, "send spans")),
+        };
+        let http = open.filter(|_| !self.gate.is_closed()).map(|(address, actions)| {
             format!(
-                "authentication is disabled, so anyone who can reach {address} can read, write and erase data; enable \
-                 it with `hourmark key create NAME --can admin`"
+                "authentication is disabled, so anyone who can reach {address} can {actions}; enable it with \
+                 `hourmark key create NAME --can admin`"
             )
         });
         let nodes = self.nodes.as_ref().filter(|_| self.cluster.access().allows_plain()).map(|address| {

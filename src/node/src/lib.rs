@@ -206,6 +206,7 @@ impl Node {
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
         let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
+        let otlp = hourmark_server::ingest::otlp::endpoints(intake.clone(), &config.otlp.exclude, metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -220,6 +221,7 @@ impl Node {
         gate.enter(&cluster);
         server.switch(http::assemble([
             hourmark_server::ingest::endpoints(intake),
+            otlp,
             hourmark_server::query::endpoints(query),
             admin,
             erase,
@@ -251,9 +253,14 @@ async fn start_http(
     metrics: &Metrics,
 ) -> Result<(http::Server, KeyGate), Error> {
     let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
-    let server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
+    let mut server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
         Error::Failed(format!("cannot listen for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
     })?;
+    for address in &config.otlp.addresses {
+        server.listen_for_otlp(address).await.map_err(|error| {
+            Error::Failed(format!("cannot listen for OTLP on {address}: {error}; choose another --otlp-addr"))
+        })?;
+    }
     // A request that waits as long as `request_deadline` allows must not hit the HTTP server's own limit first.
     let limits = Limits::default();
     let request_timeout = limits.request_timeout.max(2 * config.request_deadline);

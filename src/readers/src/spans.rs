@@ -1,8 +1,13 @@
-//! The rules that turn spans into requests, for every encoding of traces. Nothing here allocates.
+//! The rules that turn spans into requests, for every encoding of traces. The rules do not allocate.
 //!
-//! A reader skips the spans that fail [`Kind::is_request`], and gives the attributes of the others to [`Attributes`]. Both the current and
+//! A reader skips the spans that are not requests, and gives the attributes of the others to [`Attributes`]. Both the current and
 //! the older names of OpenTelemetry's semantic conventions are known, as are the tags of OpenTracing and Zipkin.
 
+/// The JSON scanner of the trace file readers, for protocols that carry the same documents.
+pub use crate::formats::objects::{elements, entries, scalar};
+
+use crate::options::RoutePattern;
+use hourmark_model::domain::Route;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The app of spans whose service has no name, as in OpenTelemetry's SDKs.
@@ -51,7 +56,7 @@ impl Kind {
         }
     }
 
-    /// Returns whether such a span is a request. All other spans are parts of requests, and would count them several times.
+    /// Returns whether such a span in a file is a request. All other spans are parts of requests, and would count them several times.
     ///
     /// The exception is a nested span: see [`server_key`].
     pub fn is_request(self, has_parent: bool) -> bool {
@@ -67,6 +72,15 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (service, trace_id, span_id).hash(&mut hasher);
     hasher.finish()
+}
+
+/// Returns whether one of the patterns matches a request. `name` is a buffer for the name of its route.
+pub fn is_excluded(patterns: &[RoutePattern], method: &str, route: &str, name: &mut String) -> bool {
+    if patterns.is_empty() {
+        return false;
+    }
+    Route::write_name(method, route, name);
+    patterns.iter().any(|pattern| pattern.matches_name(name))
 }
 
 /// What the attributes of one span say about its request.
@@ -98,6 +112,12 @@ pub struct Request<'a> {
 }
 
 impl<'a> Attributes<'a> {
+    /// Returns false for a key that the setters ignore, so that a reader need not decode its value.
+    #[inline]
+    pub fn may_read(key: &[u8]) -> bool {
+        matches!(key.first_chunk::<4>(), Some(b"http" | b"url." | b"rpc." | b"mess" | b"erro" | b"otel"))
+    }
+
     /// Reads an attribute that is a string or a boolean, or the text of a number.
     pub fn set_text(&mut self, key: &str, value: &'a str) {
         match key {
@@ -128,7 +148,8 @@ impl<'a> Attributes<'a> {
     pub fn set_number(&mut self, key: &str, value: u64) {
         match key {
             "http.response.status_code" | "http.status_code" => self.status = Some(value),
-            "rpc.grpc.status_code" => {
+            "error.type" | "error" => self.has_failed = true,
+            "rpc.grpc.status_code" | "rpc.status_code" | "rpc.response.status_code" => {
                 self.has_failed |= GRPC_FAILURES.iter().any(|[number, _]| number.parse() == Ok(value));
             }
             _ => {}
@@ -184,6 +205,7 @@ mod tests {
         ] {
             let mut attributes = Attributes::default();
             for (key, value) in given.split(' ').filter_map(|pair| pair.split_once('=')) {
+                assert!(Attributes::may_read(key.as_bytes()), "{key}");
                 attributes.set_text(key, value);
             }
             let Request { method, route, status, has_failed } = attributes.request("name");

@@ -7,6 +7,7 @@ pub mod entry;
 pub mod frames;
 pub mod lines;
 pub mod log;
+pub mod otlp;
 pub mod readers;
 pub mod rollup;
 pub mod secrets;

@@ -110,7 +110,7 @@ impl Source for Converted {
 }
 
 /// The readers are for bytes of any kind. If one panics all the same, that must cost one request and not the node.
-pub(super) fn catching_panics<T>(read: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+pub fn catching_panics<T>(read: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
     catch_unwind(AssertUnwindSafe(read))
         .unwrap_or_else(|_| Err(Error::Unread("the parser failed, which is a bug in Hourmark".to_owned())))
 }

@@ -1,6 +1,6 @@
 //! What each route needs of a key.
 
-use crate::http::EVENTS_PATH;
+use crate::http::is_ingest;
 use axum::http::Method;
 use hourmark_auth::key::{Key, Right};
 
@@ -20,7 +20,7 @@ impl Requirement {
         let is_below =
             |root: &str| path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         match (method, path) {
-            (&Method::POST, EVENTS_PATH) => Requirement::ForItsApps(Right::Write),
+            (&Method::POST, _) if is_ingest(path) => Requirement::ForItsApps(Right::Write),
             (&Method::GET | &Method::HEAD, _)
                 if ["/v1/apps", "/v1/hours", "/v1/summary", "/v1/top", "/v1/attention", "/v1/series", "/v1/export"]
                     .into_iter()

@@ -12,14 +12,14 @@ use hourmark_auth::Workers;
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 
-/// The state that the tasks of all connections use.
+/// The state that the tasks of all connections of a port use.
 pub struct Context {
     pub routes: Arc<RwLock<Routes>>,
     pub environment: Environment,
     pub limits: Limits,
     pub origins: Origins,
     pub gate: Arc<dyn Gate>,
-    pub connections: Connections,
+    pub connections: Arc<Connections>,
     pub compressors: Workers,
     pub stopped: watch::Receiver<bool>,
     pub dates: Dates,

@@ -1,12 +1,12 @@
 //! Gives every request an answer, also when its handler panics or takes too long, and abandons requests whose client is gone.
 
-use super::EVENTS_PATH;
 use super::compression::{self, Encoding};
 use super::connections::{Link, hold_until_sent};
 use super::context::Context;
 use super::drain::SharedBody;
 use super::error::Problem;
-use super::kind::is_query_or_write;
+use super::kind::{is_ingest, is_query_or_write};
+use super::otlp::{Transport, translate_error};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, Response, StatusCode, Version, header};
@@ -42,6 +42,7 @@ pub fn answer(
     let drain_bytes_max = if head.version == Version::HTTP_2 { u64::MAX } else { context.limits.drain_bytes_max };
     // An operator's request runs to its end, so that the audit log gets its outcome. With HTTP/2, hyper drops a request that is reset.
     let ends_with_client = head.version != Version::HTTP_2 && is_query_or_write(&head);
+    let otlp = Transport::of(&head.uri, &head.headers);
     let in_progress = link.begin_request();
     // Begun here, and boxed: every open connection has room for the future below, which therefore holds no request.
     let begun = match context.origins.intercept(&head).or_else(|| without_length(&head)) {
@@ -66,6 +67,7 @@ pub fn answer(
         {
             body.drain(drain_bytes_max, context.limits.drain_timeout).await;
         }
+        response = translate_error(otlp, response);
         context.origins.mark(response.headers_mut(), origin);
         if response.body().size_hint().exact().is_none_or(|bytes| bytes > SMALL_BYTES_MAX) {
             response = Box::pin(hold_until_sent(response, link.begin_request())).await;
@@ -82,7 +84,7 @@ fn without_length(head: &Parts) -> Option<Response<Body>> {
     let is_unknown = head.method == Method::POST && !has(header::CONTENT_LENGTH) && !has(header::TRANSFER_ENCODING);
     let closes =
         || head.headers.get(header::CONNECTION).is_some_and(|how| how.as_bytes().eq_ignore_ascii_case(b"close"));
-    (is_unknown && (head.version == Version::HTTP_10 || closes()) && head.uri.path() == EVENTS_PATH).then(|| {
+    (is_unknown && (head.version == Version::HTTP_10 || closes()) && is_ingest(head.uri.path())).then(|| {
         let detail = "the length of the body is unknown, so nothing was read: send Content-Length or \
                       Transfer-Encoding: chunked";
         let problem = Problem::new(StatusCode::LENGTH_REQUIRED, "length_required", detail);
@@ -134,9 +136,10 @@ fn panicked() -> Response<Body> {
 }
 
 /// The answer of a server that has as many connections as it may.
-pub fn busy(context: &Context) -> Response<Body> {
+pub fn busy(context: &Context, request: &Request<Incoming>) -> Response<Body> {
     let problem = Problem::unavailable("this node has reached its connection limit", Duration::from_secs(1));
-    with_date(problem.into_response(), context)
+    let otlp = Transport::of(request.uri(), request.headers());
+    with_date(translate_error(otlp, problem.into_response()), context)
 }
 
 /// Sets `Date` from the node's own clock; hyper would read the operating system's.

@@ -104,6 +104,8 @@ impl IntoResponse for Problem {
         if let Some(seconds) = self.retry_after {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
+        // For protocols that report errors in a format of their own.
+        response.extensions_mut().insert(self);
         response
     }
 }

@@ -94,7 +94,7 @@ async fn counted(
     open: watch::Receiver<()>,
 ) -> Result<Response<Body>, Infallible> {
     let in_progress = link.begin_request();
-    let Some(place) = context.connections.acquire_place().await else { return Ok(busy(&context)) };
+    let Some(place) = context.connections.acquire_place().await else { return Ok(busy(&context, &request)) };
     let response = answer(&context, &link, request).await?;
     Ok(hold_until_sent(response, (in_progress, place, open)).await)
 }

@@ -3,10 +3,16 @@
 use super::EVENTS_PATH;
 use axum::http::Method;
 use axum::http::request::Parts;
+use hourmark_otlp::Signal;
+
+/// Whether a `POST` to this path sends events or other telemetry.
+pub fn is_ingest(path: &str) -> bool {
+    path == EVENTS_PATH || Signal::of_path(path).is_some()
+}
 
 /// Whether a request queries data or sends events, as opposed to changing the cluster or erasing data.
 pub fn is_query_or_write(head: &Parts) -> bool {
     let path = head.uri.path();
     // The Prometheus API accepts long queries as posted forms.
-    head.method.is_safe() || (head.method == Method::POST && (path == EVENTS_PATH || path.starts_with("/api/v1/")))
+    head.method.is_safe() || (head.method == Method::POST && (is_ingest(path) || path.starts_with("/api/v1/")))
 }

@@ -13,6 +13,7 @@ use super::gate::{Gate, Peer};
 use super::http2;
 use super::limits::Limits;
 use super::origins::Origins;
+use super::otlp::OtlpOnly;
 use super::routes::Routes;
 use axum::http::{HeaderValue, Request, header};
 use cluster::environment::{Environment, Listener, write_lock};
@@ -45,6 +46,7 @@ pub struct Guard {
 pub struct BoundServer {
     environment: Environment,
     listener: Box<dyn Listener>,
+    otlp_listeners: Vec<Box<dyn Listener>>,
     address: String,
     metrics: HttpMetrics,
 }
@@ -54,7 +56,19 @@ impl BoundServer {
     pub async fn listen(environment: &Environment, address: &str) -> io::Result<BoundServer> {
         let listener = environment.network.listen(address).await?;
         let address = listener.local_address()?;
-        Ok(BoundServer { environment: environment.clone(), listener, address, metrics: HttpMetrics::default() })
+        Ok(BoundServer {
+            environment: environment.clone(),
+            listener,
+            otlp_listeners: Vec::new(),
+            address,
+            metrics: HttpMetrics::default(),
+        })
+    }
+
+    /// Also listens on `address`, for OTLP and health checks only. All ports share the routes, the guard and the connection limit.
+    pub async fn listen_for_otlp(&mut self, address: &str) -> io::Result<()> {
+        self.otlp_listeners.push(self.environment.network.listen(address).await?);
+        Ok(())
     }
 
     /// Makes the server report its connections in `metrics`.
@@ -80,28 +94,35 @@ impl BoundServer {
             limits: limits.clone(),
             routes: routes.clone(),
         };
-        let port = Port {
-            listener: self.listener.into(),
-            tls,
-            places: connections.clone(),
-            refusals_max: limits.refusals_max,
-            handshake_timeout: limits.handshake_timeout,
-            write_stall_timeout: limits.write_stall_timeout,
-            stopped: stopped.clone(),
-        };
-        let context = Arc::new(Context {
-            routes,
-            environment: self.environment.clone(),
-            limits,
-            origins,
-            gate,
-            compressors: Workers::new(&self.environment.tasks, Resource::QueryCpu, &self.metrics.overload),
-            connections: Connections::new(connections, self.metrics),
-            stopped,
-            dates: Dates::default(),
-        });
         let tasks = &self.environment.tasks;
-        tasks.spawn("http accept", port.run(tasks.clone(), "http connection", context));
+        let open_connections = Arc::new(Connections::new(connections.clone(), self.metrics.clone()));
+        let start = |listener: Box<dyn Listener>, gate: Arc<dyn Gate>| {
+            let port = Port {
+                listener: listener.into(),
+                tls: tls.clone(),
+                places: connections.clone(),
+                refusals_max: limits.refusals_max,
+                handshake_timeout: limits.handshake_timeout,
+                write_stall_timeout: limits.write_stall_timeout,
+                stopped: stopped.clone(),
+            };
+            let context = Arc::new(Context {
+                routes: routes.clone(),
+                environment: self.environment.clone(),
+                limits: limits.clone(),
+                origins: origins.clone(),
+                gate,
+                compressors: Workers::new(tasks, Resource::QueryCpu, &self.metrics.overload),
+                connections: open_connections.clone(),
+                stopped: stopped.clone(),
+                dates: Dates::default(),
+            });
+            tasks.spawn("http accept", port.run(tasks.clone(), "http connection", context));
+        };
+        start(self.listener, gate.clone());
+        for listener in self.otlp_listeners {
+            start(listener, Arc::new(OtlpOnly(gate.clone())));
+        }
         server
     }
 }
@@ -213,11 +234,14 @@ const MONITORING_PATHS: [&str; 2] = ["/healthz", "/metrics"];
 /// Answers the first request of a connection over the limit with `503`, unless it is for monitoring.
 async fn refuse(context: &Arc<Context>, link: Arc<Link>) {
     let service = service_fn(|request: Request<Incoming>| {
-        let served = MONITORING_PATHS.contains(&request.uri().path()).then(|| answer(context, &link, request));
+        let served = match MONITORING_PATHS.contains(&request.uri().path()) {
+            true => Ok(answer(context, &link, request)),
+            false => Err(busy(context, &request)),
+        };
         async move {
             let mut response = match served {
-                Some(served) => served.await?,
-                None => busy(context),
+                Ok(served) => served.await?,
+                Err(busy) => busy,
             };
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             Ok::<_, Infallible>(response)

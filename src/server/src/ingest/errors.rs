@@ -2,17 +2,19 @@
 
 use crate::http::Problem;
 use axum::http::StatusCode;
+use hourmark_auth::RequestQuota;
 use hourmark_ingest::AppendError;
 use hourmark_ingest::DecompressError;
 use hourmark_ingest::Overloaded;
 use hourmark_ingest::intake::Error;
+use hourmark_metrics::{IngestMetrics, Resource};
 use std::time::Duration;
 
 /// The code of a request that exceeds the node's budget for events in flight.
-pub const OVERLOADED: &str = "overloaded";
+const OVERLOADED: &str = "overloaded";
 
 /// The advice for refusals after which some events may count.
-const RETRY_IS_SAFE: &str =
+pub const RETRY_IS_SAFE: &str =
     "it is safe to retry with the same Hourmark-Producer and Hourmark-Sequence, or if the request has deduplicate=true";
 
 /// When to retry at an overloaded node, or if a partition has no leader.
@@ -23,6 +25,18 @@ const RETRY_AFTER_DISK: Duration = Duration::from_secs(2);
 const RETRY_AFTER_CLOCK: Duration = Duration::from_secs(10);
 /// When to retry if a partition remembers too many producers: it forgets silent ones by the hour.
 const RETRY_AFTER_PRODUCERS: Duration = Duration::from_secs(60);
+
+/// Counts a request in the metrics, with its error if it has failed.
+pub fn count_request(metrics: &IngestMetrics, key: &RequestQuota, problem: Option<&Problem>) {
+    metrics.requests.inc();
+    let Some(problem) = problem else { return };
+    if problem.code == OVERLOADED {
+        metrics.overload.report(Resource::WriteMemory, key.key_name());
+    }
+    if matches!(problem.status, 429 | 503) {
+        metrics.refused.inc();
+    }
+}
 
 /// The refusal of a body whose client has paused for too long.
 pub fn stalled(after: Duration) -> Problem {

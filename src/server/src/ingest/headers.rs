@@ -19,7 +19,7 @@ pub struct Headers {
 impl Headers {
     /// Reads the headers. The refusal of an invalid value names the header.
     pub fn of(headers: &HeaderMap) -> Result<Headers, Problem> {
-        let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let length = length(headers);
         Ok(Headers { declared: declared(headers)?, encoding: encoding(headers)?, producer: producer(headers)?, length })
     }
 }
@@ -46,7 +46,13 @@ fn declared(headers: &HeaderMap) -> Result<Declared, Problem> {
     })
 }
 
-fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
+/// The `Content-Length`.
+pub fn length(headers: &HeaderMap) -> Option<usize> {
+    ascii(headers.get(header::CONTENT_LENGTH)?)?.parse().ok()
+}
+
+/// The `Content-Encoding`.
+pub fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
     let mut names = headers.get_all(header::CONTENT_ENCODING).iter();
     let encoding = match (names.next(), names.next()) {
         (None, _) => Some(Encoding::Identity),

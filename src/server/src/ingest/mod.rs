@@ -1,8 +1,9 @@
-//! `POST /v1/events`.
+//! `POST /v1/events`, and the routes of [`otlp`].
 
 mod description;
 mod errors;
 mod headers;
+pub mod otlp;
 mod parameters;
 mod receive;
 mod response;
@@ -14,7 +15,7 @@ use crate::http::description::Binary;
 use crate::http::{EVENTS_PATH, Endpoints, Problem, Shortcut};
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use axum::response::Response;
 use axum::routing::post;
 use description::{BadRequest, Event};
@@ -23,7 +24,6 @@ use futures::future::BoxFuture;
 use headers::Headers;
 use hourmark_auth::RequestQuota;
 use hourmark_ingest::intake::{Intake, Receipt, Sent, Translation};
-use hourmark_metrics::Resource;
 use parameters::Parameters;
 use response::{Forbidden, LineError, ReceiptResponse};
 use std::sync::Arc;
@@ -122,21 +122,11 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
             Ok((parameters, headers)) => accept(&intake, allowance, parameters, headers, body).await,
             Err(problem) => Err(problem),
         };
-        let metrics = intake.metrics();
-        let response = match outcome {
+        errors::count_request(intake.metrics(), &key, outcome.as_ref().err());
+        match outcome {
             Ok((receipt, translation)) => response::of_receipt(&intake, receipt, translation, errors_max),
-            Err(problem) => {
-                if problem.code == errors::OVERLOADED {
-                    metrics.overload.report(Resource::WriteMemory, key.key_name());
-                }
-                response::of_problem(problem, &key, errors_max)
-            }
-        };
-        metrics.requests.inc();
-        if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-            metrics.refused.inc();
+            Err(problem) => response::of_problem(problem, &key, errors_max),
         }
-        response
     }
 }
 

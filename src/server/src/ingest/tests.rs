@@ -8,7 +8,7 @@ use super::*;
 use crate::http::testing::{Seen, send};
 use crate::http::{Routes, assemble};
 use axum::body::Body;
-use axum::http::{Request, header};
+use axum::http::{Request, StatusCode, header};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use hourmark_ingest::POOLED_BYTES_MIN;

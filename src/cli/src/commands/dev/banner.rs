@@ -23,6 +23,8 @@ fn compose(plans: &[Plan], data: &str, program: &str, now: &str) -> String {
          Send an event:\n  \
          curl -sS {url}/v1/events -H 'Content-Type: application/x-ndjson' -d '{{\"app_id\":\"checkout\",\"timestamp\":\"{now}\",\"response_time_ms\":12.75}}'\n\
          Send your own log file or load test results:\n  {program} send FILE --server {url}\n\
+         Send the spans of a service that uses OpenTelemetry. Start it after:\n  \
+         export OTEL_EXPORTER_OTLP_ENDPOINT={url} OTEL_SERVICE_NAME=my-service\n\
          Find the slowest apps, and the apps that got slower this week:\n  {program} top --server {url}\n  \
          {program} top --compare week --by p95_change --server {url}\n\
          Show one app by hour:\n  {program} query checkout --server {last_url}\n\
@@ -113,6 +115,7 @@ mod tests {
             "target/release/hourmark top --server http://127.0.0.1:3600\n",
             "target/release/hourmark query checkout --server http://127.0.0.1:3610\n",
             "target/release/hourmark dev --demo\n",
+            "export OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:3600 ",
         ] {
             assert!(text.contains(part), "{part} is missing in:\n{text}");
         }

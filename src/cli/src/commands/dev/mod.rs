@@ -58,6 +58,9 @@ pub struct Arguments {
     /// HTTP port of the first node
     #[arg(long, value_name = "PORT", default_value_t = 3600, value_parser = clap::value_parser!(u16).range(1024..=65000))]
     base_port: u16,
+    /// Let the first node also listen for OpenTelemetry exporters here. A host without a port means ports 4317 and 4318
+    #[arg(long, value_name = "HOST[:PORT]")]
+    otlp_addr: Vec<String>,
     /// Show all log messages, not only warnings
     #[arg(short, long)]
     verbose: bool,
@@ -98,11 +101,11 @@ async fn run_in(arguments: &Arguments, directory: &Directory, plans: &[Plan]) ->
 }
 
 fn plan(arguments: &Arguments, directory: &Directory, number: u16) -> Plan {
-    Plan {
-        is_verbose: arguments.verbose,
-        flags: arguments.node_flags.clone(),
-        ..Plan::numbered(number, arguments.base_port, directory)
+    let mut flags = arguments.node_flags.clone();
+    if number == 1 {
+        flags.extend(arguments.otlp_addr.iter().map(|address| format!("--otlp-addr={address}")));
     }
+    Plan { is_verbose: arguments.verbose, flags, ..Plan::numbered(number, arguments.base_port, directory) }
 }
 
 async fn run_plain(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outcome {

@@ -1,5 +1,7 @@
 //! Connections of well-behaved and of bad clients.
 
+mod otlp;
+
 use super::*;
 use crate::access::KeyGate;
 use crate::http::Shortcut;

@@ -1,0 +1,73 @@
+//! Hands an export request to the write path, so that its spans count once however often it is resent.
+//!
+//! The hash of the uncompressed message and the app template is the request's sequence number. Each partition deduplicates its own part,
+//! so a retry must send each span to the same partition as the first attempt. The app decides that, which is why the template must come
+//! with the request, and not from a node's settings.
+
+use crate::protocol::Encoding;
+use crate::response::PartialSuccess;
+use crate::rules::Rules;
+use crate::traces::read_traces;
+use bytes::Bytes;
+use hourmark_ingest::intake::{Declared, Sent, catching_panics};
+use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
+use hourmark_readers::{Encoding as Compression, Sink};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The outcome of an export request whose events are durable.
+#[derive(Debug)]
+pub struct Exported {
+    /// What to tell the client.
+    pub response: PartialSuccess,
+    /// The number of valid spans that did not become events.
+    pub ignored: u64,
+}
+
+/// Ingests an `ExportTraceServiceRequest`, and returns when its events are durable. `permit` must have reserved the bytes of `message`.
+pub async fn export(
+    intake: &Intake,
+    rules: Rules,
+    encoding: Encoding,
+    compression: Compression,
+    message: Bytes,
+    permit: Permit,
+) -> Result<Exported, Error> {
+    // These texts are part of stored hashes, so they must not change.
+    let options = match encoding {
+        Encoding::Protobuf => format!("otlp traces protobuf {}", rules.app),
+        Encoding::Json => format!("otlp traces json {}", rules.app),
+    };
+    let sent =
+        Sent { declared: Declared::Other, encoding: compression, bytes: message, mapping: None, is_strict: false };
+    let (sent, permit, identity) = intake.identify_by_body(sent, &options, permit).await?;
+    intake.metrics().bytes.inc_by(sent.bytes.len() as u64);
+    let traces = Arc::new(Traces { message: sent.bytes, encoding, rules, ignored: AtomicU64::new(0) });
+    let submission = Submission { source: traces.clone(), producer: Some(identity), is_strict: false };
+    let receipt = intake.submit(submission, permit).await?;
+    Ok(Exported { response: PartialSuccess::of(&receipt.rejections), ignored: traces.ignored.load(Ordering::Relaxed) })
+}
+
+struct Traces {
+    message: Bytes,
+    encoding: Encoding,
+    rules: Rules,
+    /// The result of the last read.
+    ignored: AtomicU64,
+}
+
+impl Source for Traces {
+    fn bytes(&self) -> usize {
+        self.message.len()
+    }
+
+    /// The sequence number covers the whole message already, so nothing is hashed here.
+    fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
+        let ignored = catching_panics(|| {
+            read_traces(&self.message, self.encoding, &self.rules, sink)
+                .map_err(|error| Error::Unread(error.to_string()))
+        })?;
+        self.ignored.store(ignored, Ordering::Relaxed);
+        Ok(())
+    }
+}

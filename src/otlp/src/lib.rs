@@ -1,0 +1,30 @@
+//! OpenTelemetry's protocol (OTLP): turns export requests into events, and outcomes into the protocol's responses.
+//!
+//! ```text
+//!  body ─▶ export ─────────▶ protobuf, json ─▶ traces ─────────────────▶ Intake::submit ─▶ response
+//!          identifies the    find the spans    decides which spans are
+//!          request by hash                     requests, and their events
+//! ```
+//!
+//! Start at [`export`], or at [`read_traces`] for the pure part. The crate knows no HTTP library: `hourmark-server` provides the routes.
+//! What a span's attributes mean is decided in [`hourmark_readers::spans`], for this crate and for trace files.
+
+mod export;
+pub mod grpc;
+mod json;
+mod protobuf;
+mod protocol;
+mod response;
+mod rules;
+mod sampling;
+mod span;
+#[cfg(test)]
+mod tests;
+mod traces;
+mod wire;
+
+pub use export::{Exported, export};
+pub use protocol::{Encoding, Malformed, Signal};
+pub use response::{Code, PartialSuccess, Status};
+pub use rules::{AppTemplate, Rules};
+pub use traces::read_traces;

@@ -1,0 +1,188 @@
+//! Finds the spans in a binary `ExportTraceServiceRequest`. Texts are borrowed from the body, and all other fields are skipped.
+//!
+//! The field numbers are those of `trace.proto`, `resource.proto` and `common.proto` in opentelemetry-proto 1.x. A field with an unexpected
+//! wire type counts as unknown.
+
+use crate::protocol::Malformed;
+use crate::rules::AppTemplate;
+use crate::span::{Detail, Span, Visitor, whole};
+use crate::wire::{Fields, Value};
+use hourmark_readers::spans::{Attributes, Kind};
+use std::borrow::Cow;
+
+const REQUEST_RESOURCE_SPANS: u64 = 1;
+const RESOURCE_SPANS_RESOURCE: u64 = 1;
+const RESOURCE_SPANS_SCOPE_SPANS: u64 = 2;
+const RESOURCE_ATTRIBUTES: u64 = 1;
+const SCOPE_SPANS_SPANS: u64 = 2;
+
+const SPAN_TRACE_ID: u64 = 1;
+const SPAN_ID: u64 = 2;
+const SPAN_TRACE_STATE: u64 = 3;
+const SPAN_PARENT_ID: u64 = 4;
+const SPAN_NAME: u64 = 5;
+const SPAN_KIND: u64 = 6;
+const SPAN_START: u64 = 7;
+const SPAN_END: u64 = 8;
+const SPAN_ATTRIBUTES: u64 = 9;
+const SPAN_STATUS: u64 = 15;
+const STATUS_CODE: u64 = 3;
+const STATUS_CODE_ERROR: u64 = 2;
+
+const ATTRIBUTE_KEY: u64 = 1;
+const ATTRIBUTE_VALUE: u64 = 2;
+const VALUE_STRING: u64 = 1;
+const VALUE_BOOLEAN: u64 = 2;
+const VALUE_INTEGER: u64 = 3;
+const VALUE_DOUBLE: u64 = 4;
+
+/// Calls `visit` for each span. Whether it fails does not depend on `detail`.
+pub fn for_each_span(
+    body: &[u8],
+    template: &AppTemplate,
+    detail: Detail,
+    visit: &mut Visitor<'_>,
+) -> Result<(), Malformed> {
+    let mut request = Fields(body);
+    while let Some(resource_spans) = request.find(REQUEST_RESOURCE_SPANS)? {
+        // The spans of an unreadable resource are rejected for their empty app.
+        let app = app(resource_spans, template).unwrap_or_default();
+        let mut scopes = Fields(resource_spans);
+        while let Some(scope_spans) = scopes.find(RESOURCE_SPANS_SCOPE_SPANS)? {
+            let mut spans = Fields(scope_spans);
+            while let Some(message) = spans.find(SCOPE_SPANS_SPANS)? {
+                visit(&app, span(message, detail).as_ref().ok());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn app(resource_spans: &[u8], template: &AppTemplate) -> Result<String, Malformed> {
+    let mut app = template.begin();
+    let mut resources = Fields(resource_spans);
+    while let Some(resource) = resources.find(RESOURCE_SPANS_RESOURCE)? {
+        let mut attributes = Fields(resource);
+        while let Some(attribute) = attributes.find(RESOURCE_ATTRIBUTES)? {
+            let (key, value) = key_and_value(attribute)?;
+            if app.needs(key) {
+                match scalar(value)? {
+                    Scalar::Text(text) => app.set(key, String::from_utf8_lossy(text)),
+                    Scalar::Integer(number) => app.set(key, Cow::Owned(number.to_string())),
+                    Scalar::Other => {}
+                }
+            }
+        }
+    }
+    Ok(app.finish())
+}
+
+fn span(message: &[u8], detail: Detail) -> Result<Span<'_>, Malformed> {
+    let mut span = Span {
+        kind: Kind::Other,
+        trace_id: &[],
+        span_id: &[],
+        parent_id: &[],
+        span_number: 0,
+        start_ns: 0,
+        end_ns: 0,
+        name: "",
+        trace_state: "",
+        attributes: Attributes::default(),
+    };
+    let mut fields = Fields(message);
+    while let Some(field) = fields.read()? {
+        match field {
+            (SPAN_TRACE_ID, Value::Bytes(id)) => span.trace_id = id,
+            (SPAN_ID, Value::Bytes(id)) => span.span_id = id,
+            (SPAN_PARENT_ID, Value::Bytes(id)) => span.parent_id = id,
+            (SPAN_KIND, Value::Varint(kind)) => span.kind = Kind::from_number(kind),
+            _ => {}
+        }
+    }
+    if detail == Detail::Requests && span.is_request() {
+        read_request(message, &mut span)?;
+    }
+    Ok(span)
+}
+
+/// A text that is not UTF-8 is left out: the request has happened all the same.
+fn read_request<'a>(message: &'a [u8], span: &mut Span<'a>) -> Result<(), Malformed> {
+    span.span_number = <[u8; 8]>::try_from(span.span_id).map_or(0, u64::from_be_bytes);
+    let mut fields = Fields(message);
+    while let Some(field) = fields.read()? {
+        match field {
+            (SPAN_ATTRIBUTES, Value::Bytes(attribute)) => read_attribute(attribute, &mut span.attributes)?,
+            (SPAN_TRACE_STATE, Value::Bytes(text)) => span.trace_state = str::from_utf8(text).unwrap_or_default(),
+            (SPAN_NAME, Value::Bytes(text)) => span.name = str::from_utf8(text).unwrap_or_default(),
+            (SPAN_START, Value::Fixed64(time)) => span.start_ns = time,
+            (SPAN_END, Value::Fixed64(time)) => span.end_ns = time,
+            (SPAN_STATUS, Value::Bytes(status)) => read_status(status, &mut span.attributes)?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn read_status(status: &[u8], attributes: &mut Attributes<'_>) -> Result<(), Malformed> {
+    let mut fields = Fields(status);
+    while let Some(field) = fields.read()? {
+        if let (STATUS_CODE, Value::Varint(STATUS_CODE_ERROR)) = field {
+            attributes.set_failed();
+        }
+    }
+    Ok(())
+}
+
+#[inline]
+fn read_attribute<'a>(attribute: &'a [u8], attributes: &mut Attributes<'a>) -> Result<(), Malformed> {
+    let (key, value) = key_and_value(attribute)?;
+    if !Attributes::may_read(key) {
+        return Ok(());
+    }
+    let key = str::from_utf8(key).unwrap_or_default();
+    match scalar(value)? {
+        Scalar::Text(text) => attributes.set_text(key, str::from_utf8(text).unwrap_or_default()),
+        Scalar::Integer(number @ 0..) => attributes.set_number(key, number.cast_unsigned()),
+        Scalar::Integer(_) | Scalar::Other => {}
+    }
+    Ok(())
+}
+
+#[inline]
+fn key_and_value(attribute: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+    let mut pair: (&[u8], &[u8]) = (&[], &[]);
+    let mut fields = Fields(attribute);
+    while let Some(field) = fields.read()? {
+        match field {
+            (ATTRIBUTE_KEY, Value::Bytes(key)) => pair.0 = key,
+            (ATTRIBUTE_VALUE, Value::Bytes(value)) => pair.1 = value,
+            _ => {}
+        }
+    }
+    Ok(pair)
+}
+
+/// An `AnyValue`. Arrays and maps are not entered, so their depth does not matter.
+enum Scalar<'a> {
+    Text(&'a [u8]),
+    Integer(i64),
+    Other,
+}
+
+#[inline]
+fn scalar(value: &[u8]) -> Result<Scalar<'_>, Malformed> {
+    let mut scalar = Scalar::Other;
+    let mut fields = Fields(value);
+    while let Some(field) = fields.read()? {
+        scalar = match field {
+            (VALUE_STRING, Value::Bytes(text)) => Scalar::Text(text),
+            (VALUE_BOOLEAN, Value::Varint(0)) => Scalar::Text(b"false"),
+            (VALUE_BOOLEAN, Value::Varint(_)) => Scalar::Text(b"true"),
+            (VALUE_INTEGER, Value::Varint(number)) => Scalar::Integer(number.cast_signed()),
+            (VALUE_DOUBLE, Value::Fixed64(bits)) => whole(f64::from_bits(bits)).map_or(Scalar::Other, Scalar::Integer),
+            _ => continue,
+        };
+    }
+    Ok(scalar)
+}

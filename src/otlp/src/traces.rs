@@ -1,0 +1,106 @@
+//! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
+
+use crate::protocol::{Encoding, Malformed};
+use crate::rules::Rules;
+use crate::sampling::adjusted_count;
+use crate::span::{Detail, Span};
+use crate::{json, protobuf};
+use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, Weight};
+use hourmark_readers::spans::{Kind, is_excluded, server_key};
+use hourmark_readers::{Field, Reason, Sink};
+
+/// With this status, a span lasts as long as its WebSocket connection.
+const SWITCHING_PROTOCOLS: u64 = 101;
+
+/// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
+///
+/// Returns how many spans were ignored: those that are not requests, are nested in another server span of this body, are WebSocket
+/// connections, or are excluded. After an error, `sink` is unchanged.
+///
+/// Cost: two passes over the body, and eight bytes for each server span.
+pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
+    let for_each_span = match encoding {
+        Encoding::Protobuf => protobuf::for_each_span,
+        Encoding::Json => json::for_each_span,
+    };
+    // A span is exported when it ends, so a parent usually follows its child.
+    let mut servers = Vec::new();
+    for_each_span(body, &rules.app, Detail::Ids, &mut |app, span| {
+        let server = span.filter(|span| span.kind == Kind::Server && !span.span_id.is_empty());
+        servers.extend(server.map(|span| server_key(app, span.trace_id, span.span_id)));
+    })?;
+    servers.sort_unstable();
+
+    let mut mapper = Mapper { rules, servers, route: String::new(), route_name: String::new() };
+    let mut record = 0;
+    let mut ignored = 0;
+    for_each_span(body, &rules.app, Detail::Requests, &mut |app, span| {
+        record += 1;
+        match span.ok_or(Reason::InvalidRow).and_then(|span| mapper.push(record, app, span, sink)) {
+            Ok(Mapped::Pushed) => {}
+            Ok(Mapped::Ignored) => ignored += 1,
+            Err(reason) => sink.reject(record, reason, app),
+        }
+    })?;
+    Ok(ignored)
+}
+
+struct Mapper<'r> {
+    rules: &'r Rules,
+    /// The sorted keys of all server spans.
+    servers: Vec<u64>,
+    /// Buffers that all spans reuse.
+    route: String,
+    route_name: String,
+}
+
+enum Mapped {
+    Pushed,
+    Ignored,
+}
+
+impl Mapper<'_> {
+    fn push(&mut self, record: u64, app: &str, span: &Span<'_>, sink: &mut Sink<'_>) -> Result<Mapped, Reason> {
+        if !span.is_request() || self.is_nested(app, span) {
+            return Ok(Mapped::Ignored);
+        }
+        let request = span.attributes.request(span.name);
+        let route = match request.route {
+            [route, "", ""] => route,
+            parts => {
+                self.route.clear();
+                self.route.extend(parts);
+                self.route.as_str()
+            }
+        };
+        if request.status == Some(SWITCHING_PROTOCOLS)
+            || is_excluded(&self.rules.exclude, request.method, route, &mut self.route_name)
+        {
+            return Ok(Mapped::Ignored);
+        }
+        let response_time = duration(span)?;
+        let time = EventTime(span.start_ns / NS_PER_MS);
+        // Rounded by the span's ID instead of its position, so that the weight does not depend on how spans are batched.
+        let weight = adjusted_count(span.trace_state)
+            .map_or(Weight::ONE, |count| Weight::rounded(count, span.span_number, time, response_time));
+        let outcome = Outcome::new(request.status, Some(request.has_failed));
+        let details = Details { method: request.method, route, outcome, weight };
+        sink.push(record, &Event { app_id: app, time, response_time, details });
+        Ok(Mapped::Pushed)
+    }
+
+    fn is_nested(&self, app: &str, span: &Span<'_>) -> bool {
+        span.kind == Kind::Server
+            && !span.parent_id.is_empty()
+            && span.parent_id != span.span_id
+            && self.servers.binary_search(&server_key(app, span.trace_id, span.parent_id)).is_ok()
+    }
+}
+
+fn duration(span: &Span<'_>) -> Result<ResponseTime, Reason> {
+    match (span.start_ns, span.end_ns) {
+        (0, _) => Err(Reason::MissingField(Field::Timestamp)),
+        (_, 0) => Err(Reason::MissingField(Field::ResponseTime)),
+        (start, end) => end.checked_sub(start).map(ResponseTime).ok_or(Reason::Negative),
+    }
+}

@@ -1,0 +1,181 @@
+//! The routes of OTLP, over HTTP and gRPC. Errors are problems here, and `http/otlp.rs` converts them.
+
+#[cfg(test)]
+mod tests;
+
+use super::{errors, headers, receive};
+use crate::access::Caller;
+use crate::http::description::Binary;
+use crate::http::otlp::Transport;
+use crate::http::{Endpoints, Problem};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use axum::routing::post;
+use hourmark_ingest::{Error, Intake};
+use hourmark_metrics::OtlpMetrics;
+use hourmark_otlp::{AppTemplate, Encoding, Exported, PartialSuccess, Rules, Signal, grpc};
+use hourmark_readers::{Encoding as Compression, RoutePattern};
+use std::sync::Arc;
+use std::time::Duration;
+use utoipa::{OpenApi, ToSchema};
+
+/// The header with the [`AppTemplate`].
+const APP_HEADER: &str = "Hourmark-App";
+
+/// When to retry a request that needs an upgrade of the cluster.
+const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
+
+/// The routes of this module. `exclude`: the routes whose spans are ignored.
+pub fn endpoints(intake: Intake, exclude: &[RoutePattern], metrics: OtlpMetrics) -> Endpoints {
+    let mut routes = Router::new();
+    for signal in Signal::ALL {
+        let handler = match signal {
+            Signal::Traces => post(export_traces),
+            Signal::Metrics => post(export_metrics),
+            Signal::Logs => post(export_logs),
+        };
+        routes = routes.route(signal.http_path(), handler.clone()).route(signal.grpc_path(), handler);
+    }
+    let routes = routes.with_state(Receiver { intake, exclude: exclude.into(), metrics });
+    Endpoints { routes, openapi: Api::openapi(), shortcut: None }
+}
+
+#[derive(Clone)]
+struct Receiver {
+    intake: Intake,
+    exclude: Arc<[RoutePattern]>,
+    metrics: OtlpMetrics,
+}
+
+#[derive(OpenApi)]
+#[openapi(
+    paths(export_traces, export_metrics, export_logs),
+    components(schemas(OtlpMessage)),
+    tags((name = "otlp", description = "Receiving from OpenTelemetry exporters"))
+)]
+struct Api;
+
+/// A message as the OTLP specification defines it.
+#[derive(ToSchema)]
+#[schema(value_type = Object)]
+struct OtlpMessage(#[allow(dead_code, reason = "only its schema is used")] serde_json::Value);
+
+/// Ingests OpenTelemetry spans.
+///
+/// The body is an `ExportTraceServiceRequest` as `application/x-protobuf` or `application/json`. Each span that is a
+/// request becomes one event. A body that is sent again counts once.
+#[utoipa::path(post, path = "/v1/traces", tag = "otlp", request_body = OtlpMessage,
+    params(
+        ("Hourmark-App" = Option<String>, Header, min_length = 1, max_length = 256, example = "{service.name}", description = "A template for app names, with resource attributes in braces")
+    ),
+    responses(
+        (status = 200, description = "All valid spans are stored durably. `partialSuccess` counts the others",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
+        (status = "default", description = "A `google.rpc.Status` in the request's encoding. Retry after `429` and `503`",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
+    )
+)]
+async fn export_traces(
+    State(receiver): State<Receiver>,
+    Caller(key): Caller,
+    request: Request,
+) -> Result<Response, Problem> {
+    let transport = transport(&request)?;
+    let outcome = accept(&receiver, transport, request).await;
+    errors::count_request(receiver.intake.metrics(), &key, outcome.as_ref().err());
+    let Exported { response, ignored } = outcome?;
+    receiver.metrics.spans_ignored.inc_by(ignored);
+    Ok(transport.success(&response))
+}
+
+/// Acknowledges and discards OpenTelemetry metrics.
+///
+/// SDKs send them to the same address as spans. Their histograms describe the same requests, and would count them twice.
+#[utoipa::path(post, path = "/v1/metrics", tag = "otlp",
+    responses(
+        (status = 200, description = "The body was discarded",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
+        (status = "default", description = "A `google.rpc.Status` in the request's encoding",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
+    )
+)]
+async fn export_metrics(State(receiver): State<Receiver>, request: Request) -> Result<Response, Problem> {
+    let transport = transport(&request)?;
+    receiver.metrics.metrics_discarded.inc();
+    Ok(transport.success(&PartialSuccess::default()))
+}
+
+/// Acknowledges and discards OpenTelemetry logs.
+///
+/// SDKs send them to the same address as spans.
+#[utoipa::path(post, path = "/v1/logs", tag = "otlp",
+    responses(
+        (status = 200, description = "The body was discarded",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"))),
+        (status = "default", description = "A `google.rpc.Status` in the request's encoding",
+            content((OtlpMessage = "application/json"), (Binary = "application/x-protobuf"), (Problem = "application/problem+json")))
+    )
+)]
+async fn export_logs(State(receiver): State<Receiver>, request: Request) -> Result<Response, Problem> {
+    let transport = transport(&request)?;
+    receiver.metrics.logs_discarded.inc();
+    Ok(transport.success(&PartialSuccess::default()))
+}
+
+fn transport(request: &Request) -> Result<Transport, Problem> {
+    Transport::of(request.uri(), request.headers()).ok_or_else(|| {
+        let detail = "unsupported Content-Type: use application/x-protobuf or application/json for OTLP over HTTP, and \
+                      application/grpc for gRPC";
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
+    })
+}
+
+async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> Result<Exported, Problem> {
+    let Receiver { intake, exclude, .. } = receiver;
+    let (head, body) = request.into_parts();
+    let rules = Rules { app: app_template(&head.headers)?, exclude: exclude.to_vec() };
+    let Caller(quota) = Caller::of(&head.extensions);
+    let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
+    let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;
+    let (encoding, compression, message) = match transport {
+        Transport::Http(encoding) => (encoding, headers::encoding(&head.headers)?, body),
+        Transport::Grpc => {
+            let message = grpc::unframe(&body).map_err(|error| rejection(Error::Unread(error.to_string())))?;
+            // Otherwise the compressed bytes would outlive their reservation.
+            drop(body);
+            let compression =
+                if message.is_compressed { grpc_compression(&head.headers)? } else { Compression::Identity };
+            (Encoding::Protobuf, compression, message.bytes)
+        }
+    };
+    hourmark_otlp::export(intake, rules, encoding, compression, message, permit).await.map_err(rejection)
+}
+
+fn app_template(headers: &HeaderMap) -> Result<AppTemplate, Problem> {
+    let Some(value) = headers.get(APP_HEADER) else { return Ok(AppTemplate::default()) };
+    let text =
+        str::from_utf8(value.as_bytes()).map_err(|_| Problem::bad_parameter(APP_HEADER, "is not valid UTF-8"))?;
+    text.parse().map_err(|why: &str| Problem::bad_parameter(APP_HEADER, why))
+}
+
+fn grpc_compression(headers: &HeaderMap) -> Result<Compression, Problem> {
+    headers.get("grpc-encoding").and_then(|name| Compression::named(name.to_str().ok()?)).ok_or_else(|| {
+        let detail = "unsupported grpc-encoding: use either gzip or zstd, or send the message uncompressed";
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail)
+    })
+}
+
+/// Like [`errors::rejection`], except that an exporter needs no headers to retry, and should keep its spans during an upgrade.
+fn rejection(error: Error) -> Problem {
+    // The decoder reports nothing as unsupported, so that error is about weights.
+    if !matches!(error, Error::Unsupported(_) | Error::CannotDeduplicate) {
+        let problem = errors::rejection(error);
+        let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
+        return Problem { detail: detail.into(), ..problem };
+    }
+    let detail = "some nodes are too old for these spans, and nothing was stored: run `hourmark status` to find the \
+                  nodes that need an upgrade";
+    Problem::unavailable(detail, RETRY_AFTER_UPGRADE)
+}

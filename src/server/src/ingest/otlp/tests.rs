@@ -1,0 +1,231 @@
+//! OTLP requests and responses as exporters see them.
+
+use super::*;
+use crate::http::otlp::translate_error;
+use crate::http::testing::with_key;
+use crate::http::{Routes, assemble};
+use axum::body::Body;
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use hourmark_auth::{Account, Scope};
+use hourmark_ingest::Settings;
+use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
+use hourmark_metrics::Metrics;
+use http_body_util::BodyExt;
+use serde_json::{Value, json};
+use std::io::Write;
+use std::sync::atomic::Ordering;
+
+const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
+const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
+const GRPC: (&str, &str) = ("content-type", "application/grpc");
+
+struct Node {
+    routes: Routes,
+    metrics: Metrics,
+}
+
+/// A response, with its trailers among its headers.
+#[derive(Debug)]
+struct Seen {
+    status: u16,
+    headers: HeaderMap,
+    body: Bytes,
+}
+
+impl Node {
+    fn new(log: &Arc<FakeLog>, exclude: &[RoutePattern]) -> Node {
+        let metrics = Metrics::new();
+        let environment = environment();
+        // Each node needs an identity of its own, and the entropy of tests is always the same.
+        for _ in 0..log.appends() {
+            environment.entropy.next_u64();
+        }
+        let settings = Settings { body_bytes_max: 10_000, ..Settings::default() };
+        let intake = Intake::new(&environment, log.clone(), settings, metrics.ingest.clone());
+        Node { routes: assemble([endpoints(intake, exclude, metrics.otlp.clone())]), metrics }
+    }
+
+    async fn post(&self, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Seen {
+        let mut request = axum::http::Request::post(path);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        self.send(request.body(Body::from(body)).unwrap()).await
+    }
+
+    async fn send(&self, request: Request) -> Seen {
+        let transport = Transport::of(request.uri(), request.headers());
+        let (head, body) = translate_error(transport, self.routes.answer(request).await).into_parts();
+        let body = body.collect().await.unwrap();
+        let mut headers = head.headers;
+        headers.extend(body.trailers().cloned().unwrap_or_default());
+        Seen { status: head.status.as_u16(), headers, body: body.to_bytes() }
+    }
+
+    async fn export(&self, body: Vec<u8>) -> Seen {
+        self.post("/v1/traces", &[PROTOBUF], body).await
+    }
+}
+
+fn start() -> (Arc<FakeLog>, Node) {
+    let log = Arc::new(FakeLog::default());
+    let node = Node::new(&log, &[]);
+    (log, node)
+}
+
+/// A request with one server span of 5 ms.
+fn request(trace_state: &str) -> Vec<u8> {
+    let field = |tag: u8, bytes: &[u8]| [&[tag, bytes.len() as u8][..], bytes].concat();
+    let time = |tag: u8, ms: u64| [&[tag][..], &(ms * 1_000_000).to_le_bytes()].concat();
+    let state = field(0x1a, trace_state.as_bytes());
+    let span = [state, field(0x2a, b"work"), vec![0x30, 2], time(0x39, NOON_MS), time(0x41, NOON_MS + 5)].concat();
+    field(0x0a, &field(0x12, &field(0x12, &span)))
+}
+
+fn gzip(body: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(body).unwrap();
+    encoder.finish().unwrap()
+}
+
+fn compressed_frame(message: &[u8]) -> Vec<u8> {
+    let mut frame = grpc::frame(&gzip(message));
+    frame[0] = 1;
+    frame
+}
+
+#[tokio::test]
+async fn a_body_counts_once_over_any_transport_and_compression() {
+    let (log, node) = start();
+    let body = request("");
+    for (headers, body) in [(vec![PROTOBUF], body.clone()), (vec![PROTOBUF, ("content-encoding", "gzip")], gzip(&body))]
+    {
+        let seen = node.post("/v1/traces", &headers, body).await;
+        assert_eq!((seen.status, seen.body.len()), (200, 0), "{seen:?}");
+        assert_eq!(seen.headers["content-type"], PROTOBUF.1);
+    }
+    for body in [grpc::frame(&body), compressed_frame(&body)] {
+        let seen = node.post(Signal::Traces.grpc_path(), &[GRPC, ("grpc-encoding", "gzip")], body).await;
+        assert_eq!(seen.headers["grpc-status"], "0", "{seen:?}");
+        assert_eq!(seen.body, grpc::frame(b""));
+    }
+    assert_eq!(log.events(), [(("unknown_service".to_owned(), NOON_MS, 5_000_000), 1)].into());
+    assert_eq!((node.metrics.ingest.requests.get(), node.metrics.ingest.duplicate.get()), (4, 3));
+}
+
+#[tokio::test]
+async fn a_retry_at_nodes_with_other_exclusions_counts_at_most_once() {
+    let log = Arc::new(FakeLog::default());
+    for exclude in ["/health", "work", "/ping"] {
+        let node = Node::new(&log, &[exclude.parse().unwrap()]);
+        assert_eq!(node.export(request("")).await.status, 200);
+        assert_eq!(node.metrics.otlp.spans_ignored.get(), u64::from(exclude == "work"));
+    }
+    assert_eq!(log.events().values().sum::<u64>(), 1);
+}
+
+#[tokio::test]
+async fn a_header_has_the_app_template() {
+    let (log, node) = start();
+    for (template, status) in [("eu/{service.name}", 200), ("eu/{service.name}", 200), ("eu/{", 400)] {
+        assert_eq!(node.post("/v1/traces", &[PROTOBUF, (APP_HEADER, template)], request("")).await.status, status);
+    }
+    assert_eq!(log.events(), [(("eu/unknown_service".to_owned(), NOON_MS, 5_000_000), 1)].into());
+}
+
+#[tokio::test]
+async fn bad_spans_are_a_partial_success() {
+    let (log, node) = start();
+    let span = |ms: u64| json!({"kind": 2, "startTimeUnixNano": ms * 1_000_000, "endTimeUnixNano": ms * 1_000_000});
+    let spans = [span(NOON_MS), span(NOON_MS + 3_600_000), json!({"kind": 3, "parentSpanId": "01"})];
+    let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]});
+    let seen = node.post("/v1/traces", &[JSON], body.to_string().into_bytes()).await;
+    let partial = &serde_json::from_slice::<Value>(&seen.body).unwrap()["partialSuccess"];
+    assert_eq!((seen.status, partial["rejectedSpans"].as_str()), (200, Some("1")));
+    assert!(partial["errorMessage"].as_str().unwrap().starts_with("span 2 of the request"), "{partial}");
+    assert_eq!((log.events().len(), node.metrics.otlp.spans_ignored.get()), (1, 1));
+}
+
+#[tokio::test]
+async fn metrics_and_logs_are_acknowledged_and_counted() {
+    let (log, node) = start();
+    for signal in [Signal::Metrics, Signal::Logs] {
+        assert_eq!(node.post(signal.http_path(), &[JSON], b"{}".to_vec()).await.body, "{}");
+        assert_eq!(node.post(signal.grpc_path(), &[GRPC], grpc::frame(b"")).await.headers["grpc-status"], "0");
+    }
+    let metrics = &node.metrics.otlp;
+    assert_eq!((metrics.metrics_discarded.get(), metrics.logs_discarded.get(), log.appends()), (2, 2, 0));
+}
+
+#[tokio::test]
+async fn a_request_that_can_never_succeed_is_not_retryable() {
+    let (log, node) = start();
+    let large = vec![0; 20_000];
+    for (encoding, body, status) in [("", vec![0x0a, 9], 400), ("gzip", gzip(&large), 413), ("br", vec![], 415)] {
+        let seen = node.post("/v1/traces", &[PROTOBUF, ("content-encoding", encoding)], body).await;
+        assert_eq!((seen.status, seen.body[0]), (status, 0x08), "{seen:?}");
+        assert!(!seen.headers.contains_key("retry-after"));
+    }
+    for (encoding, body, code) in
+        [("gzip", request(""), "3"), ("gzip", compressed_frame(&large), "3"), ("snappy", compressed_frame(b""), "12")]
+    {
+        let seen = node.post(Signal::Traces.grpc_path(), &[GRPC, ("grpc-encoding", encoding)], body).await;
+        assert_eq!((seen.status, seen.body.len()), (200, 0));
+        assert_eq!(seen.headers["grpc-status"], code, "{seen:?}");
+    }
+    assert_eq!(node.post("/v1/traces", &[("content-type", "text/plain")], vec![]).await.status, 415);
+    assert_eq!(log.appends(), 0);
+}
+
+#[tokio::test]
+async fn a_failed_attempt_is_retryable_and_its_retry_counts_once() {
+    let (log, node) = start();
+    let sampled = || request("ot=th:c");
+    log.is_upgrading.store(true, Ordering::Relaxed);
+    assert_eq!(node.export(sampled()).await.status, 503);
+    log.is_upgrading.store(false, Ordering::Relaxed);
+
+    // The log stores the entry, but its response is lost.
+    (0..PARTITIONS).for_each(|number| log.partition(number, |partition| partition.faults.push_back(Fault::Garbled)));
+    let seen = node.post(Signal::Traces.grpc_path(), &[GRPC], grpc::frame(&sampled())).await;
+    assert_eq!(seen.headers["grpc-status"], "14", "{seen:?}");
+    assert_eq!(seen.headers["google.rpc.retryinfo-bin"], "CgIIAQ");
+    (0..PARTITIONS).for_each(|number| log.partition(number, |partition| partition.faults.clear()));
+    assert_eq!(node.export(sampled()).await.status, 200);
+    assert_eq!(log.details(), [("work".to_owned(), None, 4)]);
+}
+
+#[tokio::test]
+async fn the_scope_of_a_key_applies() {
+    let (log, node) = start();
+    let post = axum::http::Request::post("/v1/traces").header(PROTOBUF.0, PROTOBUF.1);
+    let mut post = with_key("shop", post.body(Body::from(request(""))).unwrap());
+    let mut key = post.extensions().get::<Arc<Account>>().unwrap().key.clone();
+    key.apps = Scope::parse(&["shop".to_owned()]).unwrap();
+    post.extensions_mut().insert(Arc::new(Account::new("shop", key)));
+    assert_eq!((node.send(post).await.status, log.appends()), (403, 0));
+}
+
+#[test]
+fn only_errors_that_can_pass_get_a_delay() {
+    for (status, http_status, grpc_status, is_retryable) in [
+        (400, 400, "3", false),
+        (401, 401, "16", false),
+        (403, 403, "7", false),
+        (408, 503, "14", true),
+        (409, 409, "9", false),
+        (413, 413, "3", false),
+        (429, 429, "8", true),
+        (500, 503, "14", true),
+        (503, 503, "14", true),
+    ] {
+        let problem = Problem::new(StatusCode::from_u16(status).unwrap(), "code", "100% \"é\"\n.");
+        let http = translate_error(Some(Transport::Http(Encoding::Json)), problem.clone().into_response());
+        assert_eq!((http.status().as_u16(), http.headers().contains_key("retry-after")), (http_status, is_retryable));
+        let grpc = translate_error(Some(Transport::Grpc), problem.into_response());
+        assert_eq!(grpc.headers()["grpc-status"], grpc_status);
+        assert_eq!(grpc.headers()["grpc-message"], "code: 100%25 \"%C3%A9\"%0A.");
+        assert_eq!(grpc.headers().contains_key("google.rpc.retryinfo-bin"), is_retryable);
+    }
+}
