@@ -1,0 +1,183 @@
+#!/usr/bin/env python3
+"""Measures how many OTLP spans per second three nodes ingest, until a query has every request.
+
+    tests/benches/otlp.py [--spans 5M] [--connections 16] [--rounds 3] [--binary target/dist/hourmark]
+
+Each export is uncompressed protobuf over HTTP, with 512 spans of one service, as an SDK sends it. A span has about 400 bytes and the
+attributes of the Java agent. The goal is for the hardest case, in which every span is a server span and so a request. In a second case,
+each request has three client spans, which Hourmark decodes and discards.
+
+Exports are encoded in advance, and each gets a new span ID before it is sent, so that none is a duplicate. `client_cores` is the CPU that
+this script takes from the nodes, and `cpu_us` is the nodes' CPU time per span. Each run has a new cluster and a warm-up.
+"""
+
+import argparse
+import itertools
+import os
+import random
+import socket
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import BinaryIO
+
+import side_by_side
+from side_by_side import Results, count, harness
+
+EXPORT_SPANS = 512
+SERVICES = 32
+ROUTES = [f"/api/v1/{noun}{rest}" for noun in ["carts", "orders", "products", "users", "payments"] for rest in ["", "/{id}", "/{id}/items"]]
+KIND_SERVER, KIND_CLIENT = 2, 3
+GOAL_SPANS_PER_S = 500_000
+# Marks the span ID that is replaced in each export.
+PLACEHOLDER = b"\xffspanid\xff"
+
+
+def varint(value: int) -> bytes:
+    return bytes([value]) if value < 0x80 else bytes([value & 0x7F | 0x80]) + varint(value >> 7)
+
+
+def field(number: int, value: int | str | bytes) -> bytes:
+    """Encodes a protobuf field: an integer as a varint, anything else with its length."""
+    if isinstance(value, int):
+        return varint(number << 3) + varint(value)
+    content = value.encode() if isinstance(value, str) else value
+    return varint(number << 3 | 2) + varint(len(content)) + content
+
+
+def fixed64(number: int, value: int) -> bytes:
+    return varint(number << 3 | 1) + value.to_bytes(8, "little")
+
+
+def attributes(number: int, values: dict[str, int | str]) -> bytes:
+    pairs = (field(1, key) + field(2, field(3 if isinstance(value, int) else 1, value)) for key, value in values.items())
+    return b"".join(field(number, pair) for pair in pairs)
+
+
+def span(draw: random.Random, span_id: bytes, kind: int) -> bytes:
+    route = draw.choice(ROUTES)
+    status = 500 if draw.random() < 0.02 else 200
+    start_ns = time.time_ns() - draw.randrange(5 * 10**9)
+    values = {
+        "http.request.method": "GET",
+        "http.route": route,
+        "http.response.status_code": status,
+        "url.path": route.replace("{id}", str(draw.randrange(10**6))),
+        "url.scheme": "http",
+        "server.address": "shop.example.com",
+        "client.address": f"10.0.{draw.randrange(256)}.{draw.randrange(256)}",
+        "network.protocol.version": "1.1",
+        "user_agent.original": "okhttp/4.12.0",
+        "thread.id": draw.randrange(200),
+    }
+    ids = field(1, draw.randbytes(16)) + field(2, span_id) + field(4, draw.randbytes(8))
+    times = fixed64(7, start_ns) + fixed64(8, start_ns + int(draw.lognormvariate(17, 1)))
+    outcome = field(15, field(3, 2) if status == 500 else b"")
+    return ids + field(5, f"GET {route}") + field(6, kind) + times + attributes(9, values) + outcome
+
+
+def export(service: int, spans_per_request: int) -> bytes:
+    draw = random.Random(service)
+    ids = [PLACEHOLDER, *(draw.randbytes(8) for _ in range(EXPORT_SPANS - 1))]
+    spans = (span(draw, span_id, KIND_CLIENT if number % spans_per_request else KIND_SERVER) for number, span_id in enumerate(ids))
+    resource = {"service.name": f"service-{service}", "host.name": f"web-{service}", "telemetry.sdk.language": "java"}
+    scope = field(1, field(1, "io.opentelemetry.tomcat-10.0")) + b"".join(field(2, encoded) for encoded in spans)
+    return field(1, field(1, attributes(1, resource)) + field(2, scope))
+
+
+class Request:
+    """An encoded HTTP request. All but its start is in a file, which `sendfile` sends without copying it."""
+
+    def __init__(self, body: bytes, directory: str) -> None:
+        before, _, after = body.partition(PLACEHOLDER)
+        head = f"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\nContent-Length: {len(body)}\r\n\r\n"
+        self.start = head.encode() + before
+        self.rest_bytes = len(after)
+        self.rest, _ = tempfile.mkstemp(dir=directory)
+        os.write(self.rest, after)
+
+    def send(self, connection: socket.socket, span_id: int) -> None:
+        connection.sendall(self.start + span_id.to_bytes(8, "big"), socket.MSG_MORE)
+        sent = 0
+        while sent < self.rest_bytes:
+            sent += os.sendfile(connection.fileno(), self.rest, sent, self.rest_bytes - sent)
+
+
+def read_response(reader: BinaryIO) -> tuple[int, bytes]:
+    """Returns the status and the body. `http.client` would take more CPU than sending the request."""
+    status_line = reader.readline()
+    if not status_line:
+        raise SystemExit("a node closed the connection")
+    length = 0
+    while line := reader.readline().strip().lower():
+        if line.startswith(b"content-length:"):
+            length = int(line.partition(b":")[2])
+    return int(status_line.split()[1]), reader.read(length)
+
+
+def send(port: int, exports: list[Request], numbers: range) -> None:
+    """Sends one export for each number, which becomes its new span ID."""
+    with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rb") as reader:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for number, request in zip(numbers, itertools.cycle(exports)):
+            request.send(connection, number)
+            status, body = read_response(reader)
+            if status != 200:
+                raise SystemExit(f"an export failed with status {status}: {body!r}; after 429 or 503, try fewer --connections")
+
+
+def ingest(cluster: harness.Cluster, exports: list[Request], numbers: range, connections: int) -> int:
+    """Sends exports to all nodes, and returns the number of requests in the cluster."""
+
+    def send_share(share: int) -> None:
+        first = share * len(exports) // connections
+        send(cluster.nodes[share % len(cluster.nodes)].http, exports[first:] + exports[:first], numbers[share::connections])
+
+    with ThreadPoolExecutor(connections) as pool:
+        list(pool.map(send_share, range(connections)))
+    return cluster.result("/v1/top?by=count&from=-2h")["total"]["count"]
+
+
+def measure(options: argparse.Namespace, spans_per_request: int) -> dict[str, float]:
+    bodies = [export(service, spans_per_request) for service in range(SERVICES)]
+    total = max(1, options.spans // EXPORT_SPANS)
+    warm_up = total // 10 + 1
+    with tempfile.TemporaryDirectory() as directory, harness.Cluster(3, options.base_port, directory) as cluster:
+        cluster.wait_level(harness.LEVEL_BREAKDOWNS)
+        exports = [Request(body, directory) for body in bodies]
+        before = ingest(cluster, exports, range(1, 1 + warm_up), options.connections)
+
+        def clocks() -> list[float]:
+            return [time.monotonic(), time.process_time(), sum(side_by_side.cpu(node.process.pid) for node in cluster.nodes)]
+
+        began = clocks()
+        requests = ingest(cluster, exports, range(1 + warm_up, 1 + warm_up + total), options.connections) - before
+        seconds, client_seconds, node_seconds = (end - start for start, end in zip(began, clocks(), strict=True))
+        for request in exports:
+            os.close(request.rest)
+    spans = total * EXPORT_SPANS
+    if requests != spans // spans_per_request:
+        raise SystemExit(f"{spans // spans_per_request} requests were acknowledged, but a query returns {requests}")
+    return {
+        "spans_per_s": spans / seconds,
+        "requests_percent": 100 * requests / spans,
+        "span_bytes": round(sum(map(len, bodies)) / SERVICES / EXPORT_SPANS),
+        "cpu_us": node_seconds / spans * 1e6,
+        "client_cores": client_seconds / seconds,
+    }
+
+
+def main() -> None:
+    parser = side_by_side.parser(__doc__, base_port=25300)
+    parser.add_argument("--spans", type=count, default="5M", help="spans in each run")
+    parser.add_argument("--connections", type=int, default=16, help="exports in flight")
+    options = parser.parse_args()
+    harness.BINARY = side_by_side.hourmark(options.binary)
+    results = Results(options)
+    results.turns({"only server spans": lambda: measure(options, 1), "with client spans": lambda: measure(options, 4)})
+    results.goal("spans per second, all of them requests", results.median("only server spans", "spans_per_s"), GOAL_SPANS_PER_S)
+    results.finish()
+
+
+if __name__ == "__main__":
+    main()
