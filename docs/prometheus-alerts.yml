@@ -97,6 +97,15 @@ groups:
           summary: "{{ $labels.job }} rejects more than 1% of events as invalid"
           runbook: docs/operations/runbook.md#events-are-missing
 
+      # A source moves between nodes, and only its current node reports it.
+      - alert: HourmarkSourceNotRunning
+        expr: max by (job, source) (hourmark_source_running{job="hourmark"} + hourmark_source_paused{job="hourmark"}) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading its Kafka topic"
+          runbook: docs/operations/runbook.md#a-source-is-not-running
+
       - alert: HourmarkMixedVersions
         expr: count by (job) (group by (job, version) (hourmark_node_version{job="hourmark"})) > 1
         for: 4h

@@ -3,8 +3,8 @@
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, certs, completions, dev, erase, export, join_token, key, man, nodes, query, report, send, settings,
-    start, status, top, verify,
+    apps, audit, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query, report, send,
+    settings, source, start, status, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_cli::runtime::{block_on, block_on_runtime};
@@ -59,12 +59,14 @@ enum Command {
     Dev(dev::Arguments),
     Report(report::Arguments),
     Send(send::Arguments),
+    Source(source::Arguments),
     Top(top::Arguments),
     Query(query::Arguments),
     Apps(apps::Arguments),
     Export(export::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
+    BadRecords(bad_records::Arguments),
     Status(status::Arguments),
     Verify(verify::Arguments),
     Drain(nodes::DrainArguments),
@@ -100,6 +102,7 @@ fn main() -> ExitCode {
         Command::Dev(arguments) => block_on(dev::run(&arguments)),
         Command::Report(arguments) => report::run(&arguments),
         Command::Send(arguments) => block_on(send::run(&arguments)),
+        Command::Source(arguments) => block_on(source::run(&arguments)),
         Command::Top(arguments) => block_on(top::run(&arguments)),
         Command::Query(arguments) => block_on(query::run(&arguments)),
         Command::Apps(arguments) => block_on(apps::run(&arguments)),
@@ -108,6 +111,7 @@ fn main() -> ExitCode {
         Command::Bench(arguments) => block_on_runtime(&mut Builder::new_current_thread(), bench::run(&arguments)),
         Command::Erase(arguments) => block_on(erase::run(&arguments)),
         Command::Settings(arguments) => block_on(settings::run(&arguments)),
+        Command::BadRecords(arguments) => block_on(bad_records::run(&arguments)),
         Command::Status(arguments) => block_on(status::run(&arguments)),
         Command::Verify(arguments) => block_on(verify::run(&arguments)),
         Command::Drain(arguments) => block_on(nodes::drain(&arguments)),

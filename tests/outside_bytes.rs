@@ -109,3 +109,8 @@ fn keys_and_certificates_are_refused_or_understood() {
 fn an_otlp_export_is_rejected_whole_or_each_span_has_one_result() {
     holds("otlp", fuzz::otlp::check);
 }
+
+#[test]
+fn kafka_messages_and_records_are_read_consistently() {
+    holds("kafka", fuzz::kafka::check);
+}

@@ -5,7 +5,7 @@ use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
 use crate::error::Error;
 use crate::log::Activity;
-use crate::membership::command::{Command, Outcome};
+use crate::membership::command::{Command, Confidential, Outcome};
 use crate::membership::machine;
 use crate::node::Node;
 use crate::partition::{AppendError, Appended, Replica};
@@ -87,6 +87,27 @@ impl Cluster {
         let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
         let mut states = self.node.machine.watch();
         let is_known = timeout_at(deadline, states.wait_for(|state| state.features.revision >= revision)).await.is_ok();
+        if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    }
+
+    /// Returns the revision and the bytes of the product's sources, as far as this node knows. At first 0 and empty.
+    pub fn sources(&self) -> (u64, Bytes) {
+        let sources = &self.node.state().sources;
+        (sources.revision, sources.definitions.0.clone())
+    }
+
+    /// Like [`Cluster::change_settings`], for the sources. The caller must check that the feature level is at least 6.
+    pub async fn change_sources(
+        &self,
+        base: u64,
+        sources: Bytes,
+        deadline: Instant,
+    ) -> Result<Option<u64>, AppendError> {
+        let command = machine::encode_command(&Command::ChangeSources { base, sources: Confidential(sources) });
+        let appended = self.node.append(GroupId::METADATA, command, deadline).await?;
+        let Ok(Outcome::Revision(revision)) = machine::decode_outcome(&appended.answer) else { return Ok(None) };
+        let mut states = self.node.machine.watch();
+        let is_known = timeout_at(deadline, states.wait_for(|state| state.sources.revision >= revision)).await.is_ok();
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
     }
 

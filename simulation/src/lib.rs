@@ -2,7 +2,7 @@
 //! numbers.
 //!
 //! A plan determines the whole run. Two [`run`]s of the same plan give the same trace, byte for byte, provided that each runs
-//! in its own process (tokio numbers its tasks per process). The simulated clients use the public HTTP API. This crate does
+//! in its own process (tokio numbers its tasks per process). The simulated clients use the public protocols. This crate does
 //! not depend on the node's crates: the caller passes in a function that starts a node.
 //!
 //! ```text
@@ -11,6 +11,7 @@
 //!   kernel                machines and the network between them
 //!   environment           a node's network, disk, clock, random numbers and tasks
 //!   workload, client      the simulated clients
+//!   kafka                 Kafka's protocol, for simulated producers and brokers
 //!   oracle                the expected results, derived from requests and acknowledgements
 //!   observe               typed observations from inside the nodes
 //!   logging               the nodes' log messages, which no check depends on
@@ -41,6 +42,7 @@ pub mod coverage;
 pub mod environment;
 mod html;
 mod invariants;
+mod kafka;
 mod kernel;
 mod logging;
 mod node_start;

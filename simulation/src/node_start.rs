@@ -14,6 +14,9 @@ pub const HTTP_PORT: u16 = 3600;
 /// Port that nodes listen on for each other.
 pub const CLUSTER_PORT: u16 = 3601;
 
+/// Port that nodes listen on for Kafka producers, in a run that has any.
+pub const KAFKA_PORT: u16 = 9092;
+
 /// The admin key of all nodes and clients, in a run with keys.
 pub const ADMIN_KEY: &str = "hm_simulated-admin";
 
@@ -27,6 +30,8 @@ pub struct NodeStart {
     pub http_address: String,
     /// Where it listens for other nodes and is reached by them.
     pub cluster_address: String,
+    /// Where it listens for Kafka producers; empty if the run has none.
+    pub kafka_address: String,
     /// Cluster addresses of members to join; empty for the node that creates the cluster.
     pub join: Vec<String>,
     /// Partitions of a new cluster.

@@ -1,6 +1,7 @@
 //! Tests of the built binary with real processes, sockets and kills.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests live in the real world, and end with it")]
 
+mod bad_records;
 mod breakdowns;
 mod cli;
 mod clients;
@@ -9,6 +10,7 @@ mod dev;
 mod erase;
 mod exit_codes;
 mod files;
+mod kafka_producers;
 mod keys;
 mod logs;
 mod manual;
@@ -17,6 +19,7 @@ mod query_commands;
 mod schema_check;
 mod security;
 mod single_node;
+mod sources;
 mod streaming;
 mod support;
 mod upgrade;

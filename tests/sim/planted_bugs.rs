@@ -60,6 +60,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("loses-routes", "minutes-expire", "routes-add-up"),
     ("skips-last-minute", "minutes-expire", "minutes-add-up"),
     ("all-succeed", "minutes-expire", "outcomes-add-up"),
+    ("counts-kafka-retries", "kafka-retries", "counted-once"),
+    ("overlapping-ranges", "source-restarts", "counted-once"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

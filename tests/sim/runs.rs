@@ -117,3 +117,34 @@ fn retried_otlp_exports_count_once() {
     });
     assert!(is_reached, "no seed of otlp-retries retries an export");
 }
+
+/// Runs seeds, which must all pass, until they have together reached these situations.
+fn assert_reaches(scenario: &str, situations: &[&str]) {
+    let mut missing = situations.to_vec();
+    let is_reached = (1..=10).any(|seed| {
+        let ran = simulate(&["--scenario", scenario, "--seed", &seed.to_string(), "-o", "json"]);
+        let report = text(&ran.stdout);
+        assert!(ran.status.success(), "{report}{}", text(&ran.stderr));
+        missing.retain(|situation| !report.contains(*situation));
+        missing.is_empty()
+    });
+    assert!(is_reached, "no seed of {scenario} reaches {missing:?}");
+}
+
+#[test]
+fn retried_kafka_batches_count_once() {
+    assert_reaches("kafka-retries", &["kafka_batch_retried", "kafka_batch_moved", "kafka_sequence_wrapped"]);
+}
+
+#[test]
+fn a_source_counts_each_committed_record_once() {
+    let situations = [
+        "records_fetched_again",
+        "aborted_transaction_skipped",
+        "added_partition_read",
+        "source_retried",
+        "source_resumed",
+        "source_moved",
+    ];
+    assert_reaches("source-restarts", &situations);
+}

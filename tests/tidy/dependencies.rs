@@ -10,6 +10,7 @@ const DATA_CRATES: &[&str] = &[
     "hourmark-auth",
     "hourmark-ingest",
     "hourmark-otlp",
+    "hourmark-kafka",
     "hourmark-aggregate",
     "hourmark-store",
     "hourmark-query",

@@ -6,6 +6,7 @@ mod dependencies;
 mod imports;
 mod links;
 mod released_interface;
+mod released_patterns;
 
 use std::path::{Path, PathBuf};
 

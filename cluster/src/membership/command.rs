@@ -5,6 +5,7 @@ use bytes::Bytes;
 use cluster_base::{ClusterId, NodeId, NodeState, PartitionId, SecretHash};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// An entry of the metadata group's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +112,23 @@ pub enum Command {
     },
     /// Adds a record to the audit, or its outcome.
     Audit(AuditRecord),
+    /// Changes the product's sources. Needs level 6.
+    ChangeSources {
+        /// The revision that they replace. Without effect if there is another one by now.
+        base: u64,
+        /// Opaque.
+        sources: Confidential,
+    },
+}
+
+/// Bytes that may contain credentials, and that `Debug` therefore leaves out.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confidential(pub Bytes);
+
+impl fmt::Debug for Confidential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "<{} bytes>", self.0.len())
+    }
 }
 
 /// A node's name and addresses.
@@ -133,6 +151,6 @@ pub enum Outcome {
     Node(NodeId),
     /// The command did not fit the state; nothing changed.
     Refused,
-    /// The settings or keys are those of the command, in this revision.
+    /// The settings, keys or sources are those of the command, in this revision.
     Revision(u64),
 }

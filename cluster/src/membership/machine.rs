@@ -7,7 +7,7 @@ use super::addresses::Addresses;
 use super::command::{Command, Outcome};
 use super::file::{self, Kind};
 use super::protection::Protection;
-use super::state::{Features, State};
+use super::state::{Features, Sources, State};
 use crate::envelope;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -30,6 +30,8 @@ const KIND: Kind = Kind { path: PATH, magic: *b"HMMD", version: 1 };
 const KIND_WITH_FEATURES: Kind = Kind { version: 2, ..KIND };
 /// Once there is any [`Protection`]: that follows the features.
 const KIND_WITH_PROTECTION: Kind = Kind { version: 3, ..KIND };
+/// Once the product has had [`Sources`]: they follow the protection.
+const KIND_WITH_SOURCES: Kind = Kind { version: 4, ..KIND };
 
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,8 +46,10 @@ pub struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        let State { features, protection, .. } = &self.state;
-        if *protection != Protection::default() {
+        let State { features, protection, sources, .. } = &self.state;
+        if *sources != Sources::default() {
+            file::encode(KIND_WITH_SOURCES, &(self, features, protection, sources))
+        } else if *protection != Protection::default() {
             file::encode(KIND_WITH_PROTECTION, &(self, features, protection))
         } else if *features != Features::default() {
             file::encode(KIND_WITH_FEATURES, &(self, features))
@@ -55,6 +59,10 @@ impl Stored {
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Stored> {
+        if file::has_version(KIND_WITH_SOURCES, bytes) {
+            let (stored, features, protection, sources): (Stored, _, _, _) = file::decode(KIND_WITH_SOURCES, bytes)?;
+            return Ok(Stored { state: State { features, protection, sources, ..stored.state }, ..stored });
+        }
         let (mut stored, features, protection): (Stored, _, _) = if file::has_version(KIND_WITH_PROTECTION, bytes) {
             file::decode(KIND_WITH_PROTECTION, bytes)?
         } else if file::has_version(KIND_WITH_FEATURES, bytes) {
@@ -300,6 +308,7 @@ impl SnapshotChunks for Chunks {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::command::Confidential;
     use crate::membership::command::NodeAddress;
     use crate::membership::protection::{AuditRecord, JoinToken};
     use cluster_base::{ClusterId, NodeState, Offset, PartitionId, SecretHash, Term};
@@ -391,6 +400,36 @@ mod tests {
         }
         assert_eq!(lines, std::fs::read_to_string(path).unwrap());
         assert_eq!(Stored::decode(&stored.encode()).unwrap(), stored);
+    }
+
+    #[test]
+    fn sources_change_by_revision_and_follow_the_earlier_layouts() {
+        let change = |base, sources: &'static [u8]| Command::ChangeSources {
+            base,
+            sources: Confidential(Bytes::from_static(sources)),
+        };
+        assert_eq!(hex(&encode_command(&change(0, b"s"))), "010e000173");
+        let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
+        let mut stored = Stored { position, membership: Bytes::new(), state: State::default(), node: NodeId(2) };
+        stored.state.apply(Command::ChangeKeys { base: 0, keys: Bytes::from_static(b"k") });
+        let before = stored.encode();
+        assert_eq!(stored.state.apply(change(0, b"s")), Outcome::Revision(1));
+        assert_eq!(stored.state.apply(change(0, b"s")), Outcome::Revision(1), "a repeat");
+        assert_eq!(stored.state.apply(change(0, b"t")), Outcome::Refused);
+        assert_eq!(stored.encode()[20..], [&before[20..], &[1, 1, b's']].concat());
+        assert_eq!(Stored::decode(&stored.encode()).unwrap(), stored);
+    }
+
+    #[test]
+    fn credentials_are_not_in_debug_output_and_leave_the_file_with_their_source() {
+        let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
+        let mut stored = Stored { position, membership: Bytes::new(), state: State::default(), node: NodeId(2) };
+        for (base, sources) in [(0, "hunter2"), (1, "none")] {
+            let command = Command::ChangeSources { base, sources: Confidential(Bytes::from(sources)) };
+            stored.state.apply(command.clone());
+            assert!(!format!("{command:?} {stored:?}").contains("hunter2"));
+            assert_eq!(String::from_utf8_lossy(&stored.encode()).contains("hunter2"), base == 0);
+        }
     }
 
     fn hex(bytes: &[u8]) -> String {

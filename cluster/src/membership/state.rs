@@ -5,7 +5,7 @@
 //! - every slot belongs to a partition that exists; slots and partitions are fixed at creation;
 //! - a placement names only nodes that have not left, each at most once per partition, at least one.
 
-use super::command::{Command, NodeAddress, Outcome};
+use super::command::{Command, Confidential, NodeAddress, Outcome};
 use super::protection::Protection;
 use crate::config::{FIRST_LEVEL, PARTITIONS_MAX};
 use bytes::Bytes;
@@ -36,6 +36,18 @@ pub struct State {
     /// Nor is this.
     #[serde(skip)]
     pub protection: Protection,
+    /// Nor is this.
+    #[serde(skip)]
+    pub sources: Sources,
+}
+
+/// The definitions of what the product reads by itself. They came with the sixth feature level.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sources {
+    /// How often `definitions` have changed.
+    pub revision: u64,
+    /// Opaque.
+    pub definitions: Confidential,
 }
 
 /// The feature level, and what came with the second one.
@@ -103,6 +115,7 @@ impl State {
                 Outcome::Done
             }
             Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
+            Command::ChangeSources { base, sources } => self.change_sources(base, sources),
             Command::ChangeKeys { base, keys } => {
                 self.protection.change_keys(base, keys).map_or(Outcome::Refused, Outcome::Revision)
             }
@@ -247,6 +260,16 @@ impl State {
             (features.revision, features.settings) = (base + 1, settings);
         }
         Outcome::Revision(features.revision)
+    }
+
+    fn change_sources(&mut self, base: u64, definitions: Confidential) -> Outcome {
+        if self.sources.definitions != definitions {
+            if base != self.sources.revision {
+                return Outcome::Refused;
+            }
+            self.sources = Sources { revision: base + 1, definitions };
+        }
+        Outcome::Revision(self.sources.revision)
     }
 
     fn place(&mut self, base: u64, placement: BTreeMap<PartitionId, Vec<NodeId>>) -> Outcome {

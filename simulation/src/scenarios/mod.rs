@@ -3,6 +3,7 @@
 mod aggregators;
 mod disks;
 mod draw;
+mod kafka;
 mod members;
 mod network;
 mod processes;
@@ -85,6 +86,16 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "otlp-retries",
         about: "OTLP exporters retry while responses are lost, a leader is killed and all nodes lose power",
         plan: network::otlp_retries,
+    },
+    Scenario {
+        name: "kafka-retries",
+        about: "idempotent Kafka producers resend batches while connections break, leaders fail and power fails",
+        plan: kafka::kafka_retries,
+    },
+    Scenario {
+        name: "source-restarts",
+        about: "a source's reader is replaced during slow commits, while brokers, a leader and the power fail",
+        plan: kafka::source_restarts,
     },
     Scenario {
         name: "rolling-restart",

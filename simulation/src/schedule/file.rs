@@ -74,6 +74,7 @@ mod tests {
             |plan| plan.load.late_ms = u64::MAX,
             |plan| plan.load.producers = u64::MAX,
             |plan| plan.load.exporters = 4,
+            |plan| plan.load.kafka_producers = 4,
             |plan| plan.load_ms = 0,
             |plan| plan.load_ms = 4,
             |plan| plan.steps[0].fault = Fault::Pause { who: Who::Node(4), ms: 1 },

@@ -57,6 +57,12 @@ pub struct Load {
     /// How many of the producers, starting with the first, export OTLP spans instead.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub exporters: u64,
+    /// How many of the producers, after the exporters, are idempotent Kafka producers instead.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub kafka_producers: u64,
+    /// Whether the cluster reads a Kafka topic. One more client writes to the topic, and another manages the source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub source: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -290,6 +296,8 @@ impl Default for Load {
             producers: 3,
             deduplicates: false,
             exporters: 0,
+            kafka_producers: 0,
+            source: false,
             careless: 1,
             readers: 1,
             rude: 0,

@@ -26,7 +26,12 @@ impl Plan {
                 !self.has_certificates() || self.nodes_in_the_end() == self.nodes,
                 "a plan with certificates cannot add nodes",
             ),
-            (self.load.exporters <= self.load.producers, "exporters must be at most producers"),
+            (
+                self.load.exporters.saturating_add(self.load.kafka_producers) <= self.load.producers,
+                "exporters plus kafka_producers must be at most producers",
+            ),
+            // The simulated producers do not log in.
+            (self.load.kafka_producers == 0 || !self.load.keys, "kafka_producers cannot be combined with keys"),
             (self.load.apps >= 1 && self.load.events_max >= 1, "apps and events_max must be at least 1"),
             (
                 self.load.apps <= 1000 && self.load.events_max <= 4000,
@@ -121,7 +126,9 @@ impl Plan {
 impl Load {
     /// How many clients there are.
     fn clients(&self) -> u64 {
-        [self.producers, self.careless, self.readers, self.rude].into_iter().fold(0, u64::saturating_add)
+        [self.producers, self.careless, self.readers, self.rude, u64::from(self.source)]
+            .into_iter()
+            .fold(0, u64::saturating_add)
     }
 }
 

@@ -69,6 +69,12 @@ const ERASURES: f64 = 0.6;
 /// Share of plans, of those without clock jumps, in which one producer exports OTLP spans.
 const EXPORTERS: f64 = 0.3;
 
+/// Share of short plans in which one producer uses Kafka's protocol, and also of those with a source.
+const KAFKA: f64 = 0.3;
+
+/// Longer plans do not use Kafka, because nodes poll brokers and each other however little the clients send.
+const KAFKA_LOAD_MS_MAX: u64 = 240_000;
+
 /// Limit for kinds in one plan.
 const KINDS_MAX: usize = 6;
 
@@ -171,6 +177,10 @@ pub fn plan(seed: u64) -> Plan {
     // Clocks that jump by hours may rightly make the cluster forget a body.
     let has_jumps = plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
     plan.load.exporters = u64::from(!has_jumps && random.random_bool(EXPORTERS));
+    if load_ms <= KAFKA_LOAD_MS_MAX {
+        plan.load.kafka_producers = u64::from(random.random_bool(KAFKA) && plan.load.producers > plan.load.exporters);
+        plan.load.source = random.random_bool(KAFKA);
+    }
     plan.sorted()
 }
 
@@ -201,6 +211,8 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
         producers: random.random_range(1..=3),
         deduplicates: false,
         exporters: 0,
+        kafka_producers: 0,
+        source: false,
         careless: random.random_range(0..=1),
         readers: random.random_range(1..=2),
         rude: u64::from(random.random_bool(0.2)),

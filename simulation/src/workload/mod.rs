@@ -1,4 +1,4 @@
-//! The clients of a run. They know nothing of the faults, and use the public HTTP API alone.
+//! The clients of a run. They know nothing of the faults, and use only the public protocols.
 
 mod actor;
 mod auditor;
@@ -6,6 +6,7 @@ mod careless;
 mod eraser;
 mod exporter;
 mod judge;
+mod kafka_producer;
 mod keyholder;
 mod operator;
 mod otlp;
@@ -13,12 +14,16 @@ mod producer;
 mod reader;
 mod rude;
 mod shared;
+mod source_admin;
+mod topic_writer;
 mod values;
 
+use crate::kafka::{Topic, brokers};
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
 pub use shared::{Order, Shared};
+use std::cell::RefCell;
 use std::rc::Rc;
 
 /// Creates all clients of a plan, as one future. It ends when the judge has finished.
@@ -33,7 +38,10 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     for _ in 0..load.exporters {
         running.push(Box::pin(exporter::run(actor("exporter"))));
     }
-    for _ in load.exporters..load.producers {
+    for _ in 0..load.kafka_producers {
+        running.push(Box::pin(kafka_producer::run(actor("kafka-producer"))));
+    }
+    for _ in load.exporters + load.kafka_producers..load.producers {
         running.push(Box::pin(producer::run(actor("producer"))));
     }
     for _ in 0..load.careless {
@@ -59,6 +67,14 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     if load.audits && !shared.may_miss {
         running.push(Box::pin(auditor::run(actor("auditor"))));
     }
+    let brokers = if load.source {
+        let topic = Rc::new(RefCell::new(Topic::default()));
+        running.push(Box::pin(topic_writer::run(actor("topic-writer"), topic.clone())));
+        running.push(Box::pin(source_admin::run(actor("source-admin"), topic.clone())));
+        brokers::serve(topic, shared.plan.seed).boxed_local()
+    } else {
+        pending().boxed_local()
+    };
     shared.running.set(running.len() as u64);
     let shared = shared.clone();
     Box::pin(async move {
@@ -69,6 +85,7 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         tokio::select! {
             biased;
             never = operator => match never {},
+            never = brokers => match never {},
             _ = join(join_all(all), judge) => Ok(()),
         }
     })

@@ -8,6 +8,9 @@ use std::fmt::Write;
 /// How far in the future events may be, in ms: well below what nodes refuse, even if clocks are off.
 pub(super) const AHEAD_MS: u64 = 2000;
 
+/// The most events in a Kafka record batch. Nodes join many batches into one entry, and a simulated log accepts only small entries.
+const RECORDS_MAX: usize = 20;
+
 impl Actor {
     /// Draws events for the apps that producers write to.
     pub(super) fn draw_events(&mut self) -> Events {
@@ -22,6 +25,13 @@ impl Actor {
                 (format!("{SHARED_PREFIX}{app}"), time, self.draw_value())
             })
             .collect()
+    }
+
+    /// Draws the events of a Kafka record batch.
+    pub(super) fn draw_record_batch(&mut self) -> Events {
+        let mut events = self.draw_events();
+        events.truncate(RECORDS_MAX);
+        events
     }
 
     /// Draws a time: mostly now, sometimes late, sometimes in the future.

@@ -3,7 +3,7 @@
 use crate::environment::{AggregatorTasks, DiskPace, Hardware, SimulatedClock, SimulatedDisk, SimulatedNetwork};
 use crate::invariants::Watch;
 use crate::kernel::{Machine, SharedNetwork, time};
-use crate::node_start::{ADMIN_KEY, CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode, node_name};
+use crate::node_start::{ADMIN_KEY, CLUSTER_PORT, HTTP_PORT, KAFKA_PORT, NodeStart, StartNode, node_name};
 use crate::schedule::Plan;
 use crate::{timeline, trace};
 use cluster::Secret;
@@ -99,6 +99,10 @@ impl Node {
             name: self.name.clone(),
             http_address: format!("{}:{HTTP_PORT}", self.name),
             cluster_address: format!("{}:{}", self.name, self.cluster_port),
+            kafka_address: match plan.load.kafka_producers {
+                0 => String::new(),
+                _ => format!("{}:{KAFKA_PORT}", self.name),
+            },
             join,
             partitions: plan.partitions,
             segment_bytes: plan.world.segment_kib << 10,

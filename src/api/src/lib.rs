@@ -5,9 +5,11 @@
 
 mod access;
 mod admin;
+mod bad_records;
 pub mod csv;
 mod erasures;
 mod settings;
+mod sources;
 
 pub use access::{
     AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
@@ -17,5 +19,10 @@ pub use admin::{
     ClusterResponse, Digest, DigestResponse, NodeChange, NodeResponse, NodeState, PartitionResponse,
     QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,
 };
+pub use bad_records::{BadRecordResponse, BadRecordsResponse};
 pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX};
 pub use settings::{ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
+pub use sources::{
+    SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
+    SourceStatuses, SourcesResponse,
+};

@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 /// The headings, each with the names of its commands.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["dev", "start"]),
-    ("Send and query", &["report", "send", "top", "query", "apps", "export"]),
-    ("Manage data", &["erase", "settings"]),
+    ("Send and query", &["report", "send", "source", "top", "query", "apps", "export"]),
+    ("Manage data", &["erase", "settings", "bad-records"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),
     ("Tools", &["bench", "simulate", "completions", "man"]),

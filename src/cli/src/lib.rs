@@ -20,6 +20,7 @@ pub mod process;
 mod queries;
 pub mod runtime;
 mod signals;
+mod source_view;
 mod wrap;
 
 /// The address of the first node of `hourmark dev`, and of a node with default settings.

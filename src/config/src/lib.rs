@@ -4,16 +4,18 @@
 //! and `HOURMARK_MAX_FUTURE` in the environment. A flag overrides the environment, which overrides the file, which overrides the default.
 //!
 //! [`SETTINGS`] describes every setting. The help of `hourmark start` and `docs/reference/configuration.md` are generated from it. To add a setting,
-//! add a field to [`Config`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
+//! add a field to [`NodeConfig`] and an entry to [`SETTINGS`]. [`telemetry`] sets up logging.
 
+mod kafka;
 mod memory;
 mod setting;
 mod settings;
 mod table;
 pub mod telemetry;
 
+pub use kafka::KafkaConfig;
 pub use setting::Setting;
-pub use settings::{Config, OtlpConfig};
+pub use settings::{Config, NodeConfig, OtlpConfig};
 pub use table::SETTINGS;
 
 use hourmark_model::domain::{format_bytes, format_duration};
@@ -68,30 +70,30 @@ pub enum Error {
     Conflict(String),
 }
 
-impl Config {
+impl NodeConfig {
     /// Builds the configuration from the command line (`flags`), the `environment` (returns the value of a variable), the
-    /// TOML `file`, and the defaults, in this order of precedence. Then it is [validated](Config::validate).
+    /// TOML `file`, and the defaults, in this order of precedence. Then it is [validated](NodeConfig::validate).
     ///
     /// A variable that is set to an empty text counts as not set. A list from one place replaces that from another.
     pub fn load(
         flags: &Flags,
         environment: impl Fn(&str) -> Option<String>,
         file: Option<&Path>,
-    ) -> Result<Config, Error> {
+    ) -> Result<NodeConfig, Error> {
         let file = file.map(|path| read_table(path).map(|table| (path, table))).transpose()?;
         // Some defaults follow from `memory_max`, so that is read first.
-        let memory_max = Config::read(Config::default(), flags, &environment, file.as_ref())?.memory_max;
-        let config = Config::read(Config::within(memory_max), flags, &environment, file.as_ref())?;
+        let memory_max = NodeConfig::read(NodeConfig::default(), flags, &environment, file.as_ref())?.base.memory_max;
+        let config = NodeConfig::read(Config::within(memory_max).into(), flags, &environment, file.as_ref())?;
         config.validate()?;
         Ok(config)
     }
 
     fn read(
-        mut config: Config,
+        mut config: NodeConfig,
         flags: &Flags,
         environment: impl Fn(&str) -> Option<String>,
         file: Option<&(&Path, toml::Table)>,
-    ) -> Result<Config, Error> {
+    ) -> Result<NodeConfig, Error> {
         if let Some((path, table)) = file {
             config.take_file(path, table)?;
         }
@@ -105,6 +107,60 @@ impl Config {
             }
         }
         Ok(config)
+    }
+
+    /// Checks what the limits of single settings cannot: whether settings fit together.
+    pub fn validate(&self) -> Result<(), Error> {
+        self.base.validate()?;
+        self.kafka.options().map_err(Error::Conflict)?;
+        if !self.kafka.address.is_empty() && self.kafka.topics.is_empty() {
+            let why = "kafka_addr requires kafka_topics, because Hourmark discards records that are not events; list the \
+                       topics that have response times, such as --kafka-topics requests";
+            return Err(Error::Conflict(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// The address that Kafka producers are told. `port` is the real port of their listener. For a node that listens on every
+    /// interface, the host is the one that HTTP clients are told.
+    pub fn advertised_kafka_address(&self, port: &str) -> String {
+        let KafkaConfig { address, advertised_address, .. } = &self.kafka;
+        if !advertised_address.is_empty() {
+            return advertised_address.clone();
+        }
+        let address = if is_unspecified(address) { self.base.advertised_http_address(port) } else { address.clone() };
+        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+        format!("{host}:{port}")
+    }
+
+    fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
+        for (name, value) in table {
+            let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
+                return Err(Error::UnknownSetting { path: path.to_owned(), name: name.clone() });
+            };
+            self.take(setting, &toml_texts(value), &path.display().to_string())?;
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, setting: &Setting, values: &[String], origin: &str) -> Result<(), Error> {
+        setting.set(self, values).map_err(|why| Error::Value {
+            name: setting.name,
+            value: if setting.is_secret() { "***".to_owned() } else { values.join(",") },
+            origin: origin.to_owned(),
+            why,
+        })
+    }
+}
+
+impl Config {
+    /// Like [`NodeConfig::load`], but returns only the base settings.
+    pub fn load(
+        flags: &Flags,
+        environment: impl Fn(&str) -> Option<String>,
+        file: Option<&Path>,
+    ) -> Result<Config, Error> {
+        NodeConfig::load(flags, environment, file).map(|config| config.base)
     }
 
     /// The name of a new node that was given none.
@@ -205,25 +261,6 @@ impl Config {
             ));
         }
         self.validate_files()
-    }
-
-    fn take_file(&mut self, path: &Path, table: &toml::Table) -> Result<(), Error> {
-        for (name, value) in table {
-            let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
-                return Err(Error::UnknownSetting { path: path.to_owned(), name: name.clone() });
-            };
-            self.take(setting, &toml_texts(value), &path.display().to_string())?;
-        }
-        Ok(())
-    }
-
-    fn take(&mut self, setting: &Setting, values: &[String], origin: &str) -> Result<(), Error> {
-        setting.set(self, values).map_err(|why| Error::Value {
-            name: setting.name,
-            value: if setting.is_secret() { "***".to_owned() } else { values.join(",") },
-            origin: origin.to_owned(),
-            why,
-        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! One setting: its spellings, and how its value is read and described.
 
-use super::settings::Config;
+use super::settings::NodeConfig;
 use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::{format_bytes, format_duration, parse_bytes, parse_duration};
@@ -30,26 +30,27 @@ pub struct Setting {
     pub(crate) kind: Kind,
 }
 
-/// The type of a setting, its field in [`Config`], and its limits.
+/// The type of a setting, its field in [`NodeConfig`], and its limits.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    Text(fn(&mut Config) -> &mut String),
-    File(fn(&mut Config) -> &mut String),
-    Secret(fn(&mut Config) -> &mut Option<Secret>),
-    Switch(fn(&mut Config) -> &mut bool),
-    LogFormat(fn(&mut Config) -> &mut LogFormat),
-    Dialled(fn(&mut Config) -> &mut String),
-    Address(fn(&mut Config) -> &mut String),
-    Addresses(fn(&mut Config) -> &mut Vec<String>),
-    Origins(fn(&mut Config) -> &mut Vec<String>),
+    Text(fn(&mut NodeConfig) -> &mut String),
+    File(fn(&mut NodeConfig) -> &mut String),
+    Secret(fn(&mut NodeConfig) -> &mut Option<Secret>),
+    Switch(fn(&mut NodeConfig) -> &mut bool),
+    LogFormat(fn(&mut NodeConfig) -> &mut LogFormat),
+    Dialled(fn(&mut NodeConfig) -> &mut String),
+    Address(fn(&mut NodeConfig) -> &mut String),
+    Addresses(fn(&mut NodeConfig) -> &mut Vec<String>),
+    Origins(fn(&mut NodeConfig) -> &mut Vec<String>),
     OtlpAddresses,
     OtlpExclude,
-    Duration(fn(&mut Config) -> &mut Duration, RangeInclusive<Duration>),
-    DurationOrOff(fn(&mut Config) -> &mut Option<Duration>, RangeInclusive<Duration>),
-    Bytes(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
-    Integer(fn(&mut Config) -> &mut u16, RangeInclusive<u16>),
-    Count(fn(&mut Config) -> &mut usize, RangeInclusive<usize>),
-    Ratio(fn(&mut Config) -> &mut f64, RangeInclusive<f64>),
+    KafkaTopics,
+    Duration(fn(&mut NodeConfig) -> &mut Duration, RangeInclusive<Duration>),
+    DurationOrOff(fn(&mut NodeConfig) -> &mut Option<Duration>, RangeInclusive<Duration>),
+    Bytes(fn(&mut NodeConfig) -> &mut usize, RangeInclusive<usize>),
+    Integer(fn(&mut NodeConfig) -> &mut u16, RangeInclusive<u16>),
+    Count(fn(&mut NodeConfig) -> &mut usize, RangeInclusive<usize>),
+    Ratio(fn(&mut NodeConfig) -> &mut f64, RangeInclusive<f64>),
 }
 
 impl Setting {
@@ -65,12 +66,12 @@ impl Setting {
 
     /// Its default as a user would write it; empty if [`Setting::empty_default`] describes it.
     pub fn default_text(&self) -> String {
-        let mut config = Config::default();
+        let mut config = NodeConfig::default();
         match &self.kind {
             Kind::Text(field) | Kind::File(field) | Kind::Dialled(field) | Kind::Address(field) => {
                 field(&mut config).clone()
             }
-            Kind::Secret(_) | Kind::OtlpAddresses | Kind::OtlpExclude => String::new(),
+            Kind::Secret(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics => String::new(),
             Kind::Switch(field) => field(&mut config).to_string(),
             Kind::LogFormat(field) => field(&mut config).name().to_owned(),
             Kind::Count(field, _) => field(&mut config).to_string(),
@@ -103,6 +104,7 @@ impl Setting {
             Kind::Origins(_) => "a list of origins such as `https://example.com:8443`, or `*` for any origin".into(),
             Kind::OtlpAddresses => "a list of hosts or `host:port` addresses".into(),
             Kind::OtlpExclude => "a list of route patterns such as `/health*` or `OPTIONS *`".into(),
+            Kind::KafkaTopics => "a list of topic names, or `*` for any topic".into(),
             Kind::Duration(_, range) => format!("a duration from {}", durations(range)),
             Kind::DurationOrOff(_, range) => format!("a duration from {}, or `off`", durations(range)),
             Kind::Bytes(_, range) => {
@@ -126,6 +128,7 @@ impl Setting {
             Kind::Origins(_) => "ORIGIN",
             Kind::OtlpAddresses => "HOST[:PORT]",
             Kind::OtlpExclude => "PATTERN",
+            Kind::KafkaTopics => "TOPIC",
             Kind::Duration(..) | Kind::DurationOrOff(..) => "DURATION",
             Kind::Bytes(..) => "SIZE",
             Kind::Integer(..) | Kind::Count(..) | Kind::Ratio(..) => "NUMBER",
@@ -149,11 +152,14 @@ impl Setting {
 
     /// Whether it takes several values.
     pub fn is_list(&self) -> bool {
-        matches!(self.kind, Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude)
+        matches!(
+            self.kind,
+            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics
+        )
     }
 
     /// Parses `values` and sets its field. The error describes the valid values.
-    pub(crate) fn set(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
+    pub(crate) fn set(&self, config: &mut NodeConfig, values: &[String]) -> Result<(), String> {
         if self.is_list() {
             return self.set_list(config, values);
         }
@@ -167,7 +173,7 @@ impl Setting {
         }
     }
 
-    fn set_list(&self, config: &mut Config, values: &[String]) -> Result<(), String> {
+    fn set_list(&self, config: &mut NodeConfig, values: &[String]) -> Result<(), String> {
         let items = values.iter().flat_map(|value| value.split(',')).map(str::trim);
         match &self.kind {
             Kind::Addresses(field) => *field(config) = items.map(member_address).collect::<Result<_, _>>()?,
@@ -178,12 +184,13 @@ impl Setting {
             Kind::OtlpExclude => {
                 config.otlp.exclude = items.map(str::parse::<RoutePattern>).collect::<Result<Vec<_>, _>>()?;
             }
+            Kind::KafkaTopics => config.kafka.topics = items.map(topic).collect::<Result<_, _>>()?,
             _ => unreachable!("{} is no list", self.name),
         }
         Ok(())
     }
 
-    fn set_one(&self, config: &mut Config, text: &str) -> Option<()> {
+    fn set_one(&self, config: &mut NodeConfig, text: &str) -> Option<()> {
         match &self.kind {
             Kind::Text(field) | Kind::File(field) => *field(config) = (!text.is_empty()).then(|| text.to_owned())?,
             Kind::Secret(field) => {
@@ -197,7 +204,9 @@ impl Setting {
             Kind::Dialled(field) => *field(config) = member_address(text).ok()?,
             Kind::Count(field, range) => *field(config) = within(text.parse().ok()?, range)?,
             Kind::Address(field) => *field(config) = port(text).map(|_| text.to_owned())?,
-            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude => return None,
+            Kind::Addresses(_) | Kind::Origins(_) | Kind::OtlpAddresses | Kind::OtlpExclude | Kind::KafkaTopics => {
+                return None;
+            }
             Kind::Duration(field, range) => *field(config) = within(parse_duration(text)?, range)?,
             Kind::DurationOrOff(field, _) if text == "off" => *field(config) = None,
             Kind::DurationOrOff(field, range) => *field(config) = Some(within(parse_duration(text)?, range)?),
@@ -231,6 +240,15 @@ fn otlp_addresses(text: &str) -> Result<Vec<String>, String> {
         _ => {
             Err(format!("{text:?} is not a valid address; expected a host or host:port, such as 0.0.0.0 or [::1]:4317"))
         }
+    }
+}
+
+/// A name that Kafka allows, or `*`.
+fn topic(text: &str) -> Result<String, String> {
+    let is_name = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    match is_name || text == "*" {
+        true => Ok(text.to_owned()),
+        false => Err(format!("{text:?} is not a valid topic; expected * alone, or letters, digits, `-`, `.` and `_`")),
     }
 }
 

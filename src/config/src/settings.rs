@@ -1,16 +1,19 @@
 //! The settings: their fields and their defaults.
 //!
-//! To add a setting: add a field to [`Config`], its default to `Config::default`, and a row to `SETTINGS` in `table.rs`; pass it on in
-//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`Config::validate`]. `UPDATE=1 cargo test` then
+//! To add a setting: add a field to [`NodeConfig`], its default to `NodeConfig::from`, and a row to `SETTINGS` in `table.rs`; pass it on in
+//! `src/node/src/lib.rs`. If it has to fit together with others, check that in [`NodeConfig::validate`]. `UPDATE=1 cargo test` then
 //! prints it into `docs/reference/configuration.md` and the help texts.
 
+use crate::kafka::KafkaConfig;
 use crate::telemetry::LogFormat;
 use cluster::Secret;
 use hourmark_model::domain::CLOCK_AHEAD_MAX_MS;
 use hourmark_readers::RoutePattern;
 use std::time::Duration;
 
-/// The settings of one node. [`SETTINGS`](super::SETTINGS) says what each means.
+/// The base settings of one node. [`SETTINGS`](super::SETTINGS) says what each means.
+///
+/// A new field would break programs that list all fields, so new settings go into [`NodeConfig`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// Not a setting, but `--restored` of one start: the data directory was restored, and is the newest that there is.
@@ -99,10 +102,20 @@ pub struct Config {
     pub threads: u16,
     /// Which messages are logged, in the syntax of `RUST_LOG`.
     pub log_filter: String,
+}
+
+/// All settings of one node.
+#[non_exhaustive]
+#[derive(Debug, Clone, PartialEq)]
+pub struct NodeConfig {
+    /// The base settings.
+    pub base: Config,
     /// How log messages are written.
     pub log_format: LogFormat,
     /// The settings for OpenTelemetry exporters.
     pub otlp: OtlpConfig,
+    /// The settings for Kafka producers.
+    pub kafka: KafkaConfig,
 }
 
 /// The settings whose names begin with `otlp_`.
@@ -113,6 +126,18 @@ pub struct OtlpConfig {
     pub addresses: Vec<String>,
     /// The routes whose spans are not counted.
     pub exclude: Vec<RoutePattern>,
+}
+
+impl From<Config> for NodeConfig {
+    fn from(base: Config) -> Self {
+        NodeConfig { base, log_format: LogFormat::Text, otlp: OtlpConfig::default(), kafka: KafkaConfig::default() }
+    }
+}
+
+impl Default for NodeConfig {
+    fn default() -> Self {
+        Config::default().into()
+    }
 }
 
 impl Default for Config {
@@ -161,8 +186,6 @@ impl Default for Config {
             cache_bytes: 64 << 20,
             threads: 0,
             log_filter: crate::telemetry::FILTER_DEFAULT.into(),
-            log_format: LogFormat::Text,
-            otlp: OtlpConfig::default(),
         }
     }
 }

@@ -26,7 +26,7 @@ pub const SETTINGS: &[Setting] = &[
               find. For a service, set a persistent location.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Text(|config| &mut config.data_dir),
+        kind: Kind::Text(|config| &mut config.base.data_dir),
     },
     Setting {
         name: "http_addr",
@@ -36,7 +36,7 @@ pub const SETTINGS: &[Setting] = &[
               Port 3600 is the number of seconds in an hour.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Address(|config| &mut config.http_addr),
+        kind: Kind::Address(|config| &mut config.base.http_addr),
     },
     Setting {
         name: "cluster_addr",
@@ -46,7 +46,7 @@ pub const SETTINGS: &[Setting] = &[
               reach. 0.0.0.0 is rejected unless `advertise_cluster_addr` is set.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::Address(|config| &mut config.cluster_addr),
+        kind: Kind::Address(|config| &mut config.base.cluster_addr),
     },
     Setting {
         name: "join",
@@ -57,7 +57,7 @@ pub const SETTINGS: &[Setting] = &[
               quickest way to get started.",
         empty_default: "none; a new node creates its own cluster",
         is_basic: true,
-        kind: Kind::Addresses(|config| &mut config.join),
+        kind: Kind::Addresses(|config| &mut config.base.join),
     },
     Setting {
         name: "node_name",
@@ -65,7 +65,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default name includes the port so that nodes on the same machine have different names.",
         empty_default: "the previous name, or `node-` plus the HTTP port for a new node",
         is_basic: true,
-        kind: Kind::Text(|config| &mut config.node_name),
+        kind: Kind::Text(|config| &mut config.base.node_name),
     },
     Setting {
         name: "advertise_http_addr",
@@ -74,7 +74,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most nodes are reachable at their listen address and do not need this setting.",
         empty_default: "derived from `http_addr`",
         is_basic: false,
-        kind: Kind::Dialled(|config| &mut config.advertise_http_addr),
+        kind: Kind::Dialled(|config| &mut config.base.advertise_http_addr),
     },
     Setting {
         name: "advertise_cluster_addr",
@@ -83,7 +83,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most nodes are reachable at their listen address and do not need this setting.",
         empty_default: "`cluster_addr`",
         is_basic: false,
-        kind: Kind::Dialled(|config| &mut config.advertise_cluster_addr),
+        kind: Kind::Dialled(|config| &mut config.base.advertise_cluster_addr),
     },
     Setting {
         name: "founding_wait",
@@ -94,7 +94,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is long enough because nodes try to connect to a missing member at least once per second.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.founding_wait, SECOND..=HOUR),
+        kind: Kind::DurationOrOff(|config| &mut config.base.founding_wait, SECOND..=HOUR),
     },
     Setting {
         name: "tls_cert",
@@ -103,7 +103,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default certificate, because only the operator can make clients trust one.",
         empty_default: "none; plain HTTP",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.tls_cert),
+        kind: Kind::File(|config| &mut config.base.tls_cert),
     },
     Setting {
         name: "tls_key",
@@ -111,7 +111,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.tls_key),
+        kind: Kind::File(|config| &mut config.base.tls_key),
     },
     Setting {
         name: "tls_client_ca",
@@ -120,7 +120,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "API keys alone are enough for most deployments.",
         empty_default: "none; clients need no certificate",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.tls_client_ca),
+        kind: Kind::File(|config| &mut config.base.tls_client_ca),
     },
     Setting {
         name: "allow_plain_http",
@@ -130,7 +130,7 @@ pub const SETTINGS: &[Setting] = &[
               noticing.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Switch(|config| &mut config.allow_plain_http),
+        kind: Kind::Switch(|config| &mut config.base.allow_plain_http),
     },
     Setting {
         name: "cluster_ca",
@@ -140,7 +140,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default CA, because only the operator can decide which certificates to trust.",
         empty_default: "none; traffic between nodes is not encrypted",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.cluster_ca),
+        kind: Kind::File(|config| &mut config.base.cluster_ca),
     },
     Setting {
         name: "cluster_cert",
@@ -149,7 +149,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "One certificate can serve both ports. Set a separate one if the HTTP certificate comes from a public CA.",
         empty_default: "`tls_cert`",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.cluster_cert),
+        kind: Kind::File(|config| &mut config.base.cluster_cert),
     },
     Setting {
         name: "cluster_key",
@@ -157,7 +157,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "",
         empty_default: "`tls_key`",
         is_basic: false,
-        kind: Kind::File(|config| &mut config.cluster_key),
+        kind: Kind::File(|config| &mut config.base.cluster_key),
     },
     Setting {
         name: "join_token",
@@ -166,7 +166,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Nodes that create a cluster together do not need a token.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Secret(|config| &mut config.join_token),
+        kind: Kind::Secret(|config| &mut config.base.join_token),
     },
     Setting {
         name: "admin_key",
@@ -176,7 +176,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "There is no default key, so that you can try Hourmark without authentication.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Secret(|config| &mut config.admin_key),
+        kind: Kind::Secret(|config| &mut config.base.admin_key),
     },
     Setting {
         name: "apps_max",
@@ -187,7 +187,7 @@ pub const SETTINGS: &[Setting] = &[
               keeps about 26 bytes for each app that it has seen.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Count(|config| &mut config.apps_max, 1..=1_000_000_000),
+        kind: Kind::Count(|config| &mut config.base.apps_max, 1..=1_000_000_000),
     },
     Setting {
         name: "cors_origins",
@@ -197,7 +197,7 @@ pub const SETTINGS: &[Setting] = &[
               network.",
         empty_default: "none",
         is_basic: false,
-        kind: Kind::Origins(|config| &mut config.cors_origins),
+        kind: Kind::Origins(|config| &mut config.base.cors_origins),
     },
     Setting {
         name: "otlp_addr",
@@ -220,6 +220,100 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::OtlpExclude,
     },
     Setting {
+        name: "kafka_addr",
+        what: "The address to listen on for Kafka producers, such as `0.0.0.0:9092`. The port uses the TLS settings \
+               of the HTTP port, and accepts an API key as the password of SASL PLAIN. Consumers are not supported.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Address(|config| &mut config.kafka.address),
+    },
+    Setting {
+        name: "kafka_topics",
+        what: "The topics that Kafka producers may send to. Required with `kafka_addr`. Other topics get \
+               `TOPIC_AUTHORIZATION_FAILED`.",
+        why: "Hourmark keeps only statistics. If it accepted every topic, a service that shares one producer between \
+              topics would lose its other records without an error.",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::KafkaTopics,
+    },
+    Setting {
+        name: "advertise_kafka_addr",
+        what: "The address at which Kafka producers can reach this node, if it differs from `kafka_addr`.",
+        why: "Producers use their bootstrap address only to ask for this one.",
+        empty_default: "the host of `kafka_addr`, or the advertised HTTP host if that is `0.0.0.0`",
+        is_basic: false,
+        kind: Kind::Dialled(|config| &mut config.kafka.advertised_address),
+    },
+    Setting {
+        name: "kafka_partitions",
+        what: "The number of partitions that each topic appears to have. Give all nodes the same number.",
+        why: "One partition already spreads many producers over all nodes. More partitions can speed up a single \
+              producer, but each one reduces the number of idempotent producers that the cluster can remember.",
+        empty_default: "",
+        is_basic: false,
+        kind: Kind::Integer(|config| &mut config.kafka.partitions, 1..=64),
+    },
+    Setting {
+        name: "kafka_app",
+        what: "The field of a Kafka record's JSON value that has the app. If a value lacks it, the record's key is the \
+               app. Give all nodes the same field mapping.",
+        why: "",
+        empty_default: "`app_id`",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.app),
+    },
+    Setting {
+        name: "kafka_time",
+        what: "The field of a Kafka record's JSON value that has the time. If a value lacks it, the record's timestamp \
+               is used.",
+        why: "",
+        empty_default: "`timestamp`",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.time),
+    },
+    Setting {
+        name: "kafka_value",
+        what: "The field of a Kafka record's JSON value that has the response time.",
+        why: "",
+        empty_default: "`response_time_ms`",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.value),
+    },
+    Setting {
+        name: "kafka_unit",
+        what: "The unit of `kafka_value`: `s`, `ms`, `us` or `ns`.",
+        why: "",
+        empty_default: "the unit in the field's name",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.unit),
+    },
+    Setting {
+        name: "kafka_timezone",
+        what: "The time zone of times in `kafka_time` that have none, such as `UTC` or `Europe/Berlin`.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.timezone),
+    },
+    Setting {
+        name: "kafka_route_field",
+        what: "The field of a Kafka record's JSON value that has the route.",
+        why: "",
+        empty_default: "`route`",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.route_field),
+    },
+    Setting {
+        name: "kafka_status_field",
+        what: "The field of a Kafka record's JSON value that has the status.",
+        why: "",
+        empty_default: "`status`",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.status_field),
+    },
+    Setting {
         name: "max_future",
         what: "How far an event's timestamp can be ahead of this node's clock. Later events are rejected with \
                `timestamp_in_future`.",
@@ -228,7 +322,7 @@ pub const SETTINGS: &[Setting] = &[
               another app's hour.",
         empty_default: "",
         is_basic: true,
-        kind: Kind::DurationOrOff(|config| &mut config.max_future, Duration::ZERO..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.base.max_future, Duration::ZERO..=CENTURIES),
     },
     Setting {
         name: "event_age_max",
@@ -238,7 +332,7 @@ pub const SETTINGS: &[Setting] = &[
               in which they happened.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.event_age_max, HOUR..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.base.event_age_max, HOUR..=CENTURIES),
     },
     Setting {
         name: "lateness",
@@ -247,7 +341,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "Most events arrive within minutes, and few users wait longer than an hour for final results.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.lateness, Duration::ZERO..=MONTH),
+        kind: Kind::Duration(|config| &mut config.base.lateness, Duration::ZERO..=MONTH),
     },
     Setting {
         name: "partitions",
@@ -259,7 +353,7 @@ pub const SETTINGS: &[Setting] = &[
               than there would be leaders.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.partitions, 1..=1024),
+        kind: Kind::Integer(|config| &mut config.base.partitions, 1..=1024),
     },
     Setting {
         name: "replication_factor",
@@ -269,7 +363,7 @@ pub const SETTINGS: &[Setting] = &[
               the odd number below it and tolerates no more failures.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.replication_factor, 1..=7),
+        kind: Kind::Integer(|config| &mut config.base.replication_factor, 1..=7),
     },
     Setting {
         name: "relative_accuracy",
@@ -279,7 +373,7 @@ pub const SETTINGS: &[Setting] = &[
               accuracy covers 1 ns to three years without merging buckets, which a finer sketch could not.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Ratio(|config| &mut config.relative_accuracy, 0.01..=0.1),
+        kind: Kind::Ratio(|config| &mut config.base.relative_accuracy, 0.01..=0.1),
     },
     Setting {
         name: "memory_max",
@@ -291,7 +385,7 @@ pub const SETTINGS: &[Setting] = &[
               at every checkpoint.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.memory_max, 256 * MIB..=128 * GIB),
+        kind: Kind::Bytes(|config| &mut config.base.memory_max, 256 * MIB..=128 * GIB),
     },
     Setting {
         name: "body_bytes_max",
@@ -300,7 +394,7 @@ pub const SETTINGS: &[Setting] = &[
               minimum fits two lines of the maximum length.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.body_bytes_max, 2 * MIB..=GIB),
+        kind: Kind::Bytes(|config| &mut config.base.body_bytes_max, 2 * MIB..=GIB),
     },
     Setting {
         name: "inflight_bytes_max",
@@ -310,7 +404,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is enough for many large requests at the same time.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.inflight_bytes_max, 2 * MIB..=64 * GIB),
+        kind: Kind::Bytes(|config| &mut config.base.inflight_bytes_max, 2 * MIB..=64 * GIB),
     },
     Setting {
         name: "request_deadline",
@@ -318,7 +412,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default is longer than a leader election and shorter than the timeouts of most clients.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.request_deadline, SECOND..=Duration::from_secs(300)),
+        kind: Kind::Duration(|config| &mut config.base.request_deadline, SECOND..=Duration::from_secs(300)),
     },
     Setting {
         name: "checkpoint_interval",
@@ -328,7 +422,7 @@ pub const SETTINGS: &[Setting] = &[
               little.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
+        kind: Kind::Duration(|config| &mut config.base.checkpoint_interval, Duration::from_millis(50)..=MINUTE),
     },
     Setting {
         name: "write_out_interval",
@@ -338,7 +432,7 @@ pub const SETTINGS: &[Setting] = &[
               minute of the log.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Duration(|config| &mut config.write_out_interval, Duration::from_millis(100)..=HOUR),
+        kind: Kind::Duration(|config| &mut config.base.write_out_interval, Duration::from_millis(100)..=HOUR),
     },
     Setting {
         name: "segment_bytes",
@@ -347,7 +441,7 @@ pub const SETTINGS: &[Setting] = &[
               quickly. The minimum is four times the size of the largest log entry.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.segment_bytes, SEGMENT_BYTES_MIN..=GIB),
+        kind: Kind::Bytes(|config| &mut config.base.segment_bytes, SEGMENT_BYTES_MIN..=GIB),
     },
     Setting {
         name: "log_bytes_max",
@@ -357,7 +451,7 @@ pub const SETTINGS: &[Setting] = &[
               with any disk.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
+        kind: Kind::Bytes(|config| &mut config.base.log_bytes_max, 4 * SEGMENT_BYTES_MIN..=1024 * GIB),
     },
     Setting {
         name: "wait_for_all",
@@ -368,7 +462,7 @@ pub const SETTINGS: &[Setting] = &[
               would block the cluster for this long.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.wait_for_all, SECOND..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.base.wait_for_all, SECOND..=CENTURIES),
     },
     Setting {
         name: "replace_after",
@@ -378,7 +472,7 @@ pub const SETTINGS: &[Setting] = &[
               is unlikely. A node that returns receives replicas again.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::DurationOrOff(|config| &mut config.replace_after, Duration::from_secs(5)..=CENTURIES),
+        kind: Kind::DurationOrOff(|config| &mut config.base.replace_after, Duration::from_secs(5)..=CENTURIES),
     },
     Setting {
         name: "heartbeat_interval",
@@ -387,7 +481,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.heartbeat_interval,
+            |config| &mut config.base.heartbeat_interval,
             Duration::from_millis(10)..=Duration::from_secs(10),
         ),
     },
@@ -402,7 +496,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.election_timeout_min,
+            |config| &mut config.base.election_timeout_min,
             Duration::from_millis(50)..=Duration::from_secs(2),
         ),
     },
@@ -415,7 +509,7 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "",
         is_basic: false,
         kind: Kind::Duration(
-            |config| &mut config.election_timeout_max,
+            |config| &mut config.base.election_timeout_max,
             Duration::from_millis(100)..=Duration::from_secs(3),
         ),
     },
@@ -426,7 +520,7 @@ pub const SETTINGS: &[Setting] = &[
         why: "The default holds about 20,000 rollups and as many complete responses.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Bytes(|config| &mut config.cache_bytes, 0..=64 * GIB),
+        kind: Kind::Bytes(|config| &mut config.base.cache_bytes, 0..=64 * GIB),
     },
     Setting {
         name: "threads",
@@ -436,7 +530,7 @@ pub const SETTINGS: &[Setting] = &[
               the cores among their nodes.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Integer(|config| &mut config.threads, 0..=1024),
+        kind: Kind::Integer(|config| &mut config.base.threads, 0..=1024),
     },
     Setting {
         name: "log_filter",
@@ -447,7 +541,7 @@ pub const SETTINGS: &[Setting] = &[
               warnings from libraries.",
         empty_default: "",
         is_basic: false,
-        kind: Kind::Text(|config| &mut config.log_filter),
+        kind: Kind::Text(|config| &mut config.base.log_filter),
     },
     Setting {
         name: "log_format",

@@ -66,7 +66,7 @@ pub fn decompress(
 }
 
 /// Reads up to `bytes_max` bytes, and reserves them in the budget.
-pub(crate) fn collect(mut reader: impl Read, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
+pub fn collect(mut reader: impl Read, bytes_max: usize, permit: &mut Permit) -> Result<Bytes, DecompressError> {
     let mut body = Vec::new();
     loop {
         let room = STEP_BYTES.min(bytes_max + 1 - body.len());

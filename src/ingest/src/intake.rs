@@ -21,15 +21,16 @@ pub use translate::{Declared, Sent, Translation};
 use super::admission::{Admission, Overloaded, Permit};
 use super::append::{Append, AppendError};
 use super::batcher::Batcher;
+use super::body;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
 use super::request::{BatchTooLarge, Request, partition_of};
-use super::{authorization, body};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
+pub use delivery::Checked;
 use delivery::Delivery;
 use hourmark_auth::{Denied, Workers};
-use hourmark_metrics::{IngestMetrics, Resource};
+use hourmark_metrics::{IngestMetrics, Overload, Resource};
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::Token;
 use hourmark_readers::{Encoding, Expired, Rejections, Sink};
@@ -139,9 +140,6 @@ pub enum Error {
     /// A partition remembers as many producers as it can. Events of other partitions may count; trying again is safe.
     #[error("too many producers were active recently")]
     TooManyProducers,
-    /// Some nodes cannot identify a request by its body yet; nothing was stored.
-    #[error("deduplicate=true requires feature level 4, and nothing was stored")]
-    CannotDeduplicate,
     /// Not all events are known to be durable: the outcome is unknown.
     #[error(transparent)]
     Append(#[from] AppendError),
@@ -158,6 +156,7 @@ struct Shared {
     append: Arc<dyn Append>,
     settings: Settings,
     metrics: IngestMetrics,
+    overload: Overload,
     admission: Admission,
     /// Decompress and parse large bodies. Queries have workers of their own.
     workers: Workers,
@@ -176,6 +175,17 @@ impl Intake {
         settings: Settings,
         metrics: IngestMetrics,
     ) -> Intake {
+        Intake::with_overload(environment, append, settings, metrics, Overload::default())
+    }
+
+    /// Like [`Intake::new`], and reports to `overload` when the resources for writes are used up.
+    pub fn with_overload(
+        environment: &Environment,
+        append: Arc<dyn Append>,
+        settings: Settings,
+        metrics: IngestMetrics,
+        overload: Overload,
+    ) -> Intake {
         let level = metrics.in_flight_bytes.clone();
         let admission = Admission::new(settings.in_flight_bytes_max, settings.in_flight_requests_max, level);
         let edge = environment.entropy.next_u128();
@@ -183,8 +193,9 @@ impl Intake {
             environment: environment.clone(),
             append,
             settings,
-            workers: Workers::new(&environment.tasks, Resource::WriteCpu, &metrics.overload),
+            workers: Workers::new(&environment.tasks, Resource::WriteCpu, &overload),
             metrics,
+            overload,
             admission,
             buffers: BufferPool::default(),
             builders: BuilderPool::default(),
@@ -214,6 +225,11 @@ impl Intake {
         &self.shared.metrics
     }
 
+    /// Where protocols report the writes that they reject for lack of a resource.
+    pub fn overload(&self) -> &Overload {
+        &self.shared.overload
+    }
+
     /// Like [`Intake::submit`] for a body in the native format or a binary batch.
     pub async fn accept(
         &self,
@@ -228,21 +244,26 @@ impl Intake {
 
     /// Accepts a request, and returns when its events are durable. `permit` must have reserved the bytes of the source.
     pub async fn submit(&self, submission: Submission, permit: Permit) -> Result<Receipt, Error> {
+        self.check(submission, permit).await?.deliver().await
+    }
+
+    /// The first half of [`Intake::submit`], for a protocol that may still withdraw the request. The key's quotas are charged here.
+    pub async fn check(&self, submission: Submission, permit: Permit) -> Result<Checked<'_>, Error> {
         let Submission { source, producer, is_strict } = submission;
         let deadline = Instant::now() + self.shared.settings.deadline;
-        let limits = self.time_limits();
         let delivery = Delivery { intake: self, is_strict, deadline, permit: Arc::new(permit) };
-        let mut receipt = match producer {
-            None => delivery.deliver_anonymous(source, limits).await?,
-            // Boxed, because it is large and many requests have no identity.
-            Some(producer) => Box::pin(delivery.deliver_identified(source, limits, producer)).await?,
-        };
-        let metrics = &self.shared.metrics;
-        metrics.accepted.inc_by(receipt.accepted);
-        metrics.duplicate.inc_by(receipt.duplicate);
-        authorization::unname_others(&mut receipt.rejections, delivery.permit.allowance());
-        self.count(&receipt.rejections);
-        Ok(receipt)
+        delivery.check(source, self.time_limits(), producer).await
+    }
+
+    /// Runs `work` on the threads for writes, for a protocol that has to decompress or convert a request before [`Intake::submit`].
+    /// `work` reserves what it allocates in the permit.
+    pub async fn prepare<T: Send + 'static, E: Send + 'static>(
+        &self,
+        mut permit: Permit,
+        work: impl FnOnce(&mut Permit) -> Result<T, E> + Send + 'static,
+    ) -> Result<(T, Permit), E> {
+        let worker = self.shared.workers.acquire(permit.allowance().key_name()).await;
+        worker.run(move || work(&mut permit).map(|prepared| (prepared, permit))).await
     }
 
     fn count(&self, rejections: &Rejections) {

@@ -26,7 +26,7 @@ pub mod testing;
 pub use admission::{Overloaded, Permit, key_share};
 pub use append::{Append, AppendError};
 pub use batcher::SEQUENCE_SPAN_MAX;
-pub use body::{Body, DecompressError};
+pub use body::{Body, DecompressError, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -140,7 +140,11 @@ impl Partition {
 
     fn judge(&mut self, identity: Option<&Identity>, offset: u64) -> DedupResult {
         let Some(identity) = identity else { return DedupResult::Accepted };
-        let key = (identity.producer.as_str().to_owned(), identity.sequence.0);
+        let sequence = match identity.producer.is_of_kafka() {
+            true => hourmark_model::domain::KafkaSequence::from(identity.sequence).first.into(),
+            false => identity.sequence.0,
+        };
+        let key = (identity.producer.as_str().to_owned(), sequence);
         match self.identities.get(&key) {
             _ if self.is_table_full => DedupResult::TableFull,
             _ if identity.sequence.0 < self.sequences_from => DedupResult::Expired,

@@ -1,6 +1,5 @@
 //! The metrics of keys and certificates.
 
-use crate::overload::Overload;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
@@ -19,13 +18,11 @@ pub struct AccessMetrics {
     pub exposed: [Gauge<u64, AtomicU64>; 2],
     /// When a port's certificate ends, in seconds since 1970.
     pub expiry: [Gauge<u64, AtomicU64>; 2],
-    /// Shared resources that were used up.
-    pub overload: Overload,
 }
 
 impl AccessMetrics {
-    pub(crate) fn register(registry: &mut Registry, overload: &Overload) -> AccessMetrics {
-        let metrics = AccessMetrics { overload: overload.clone(), ..AccessMetrics::default() };
+    pub(crate) fn register(registry: &mut Registry) -> AccessMetrics {
+        let metrics = AccessMetrics::default();
         registry.register(
             "refused",
             "Requests rejected because of their API key, or for not using TLS",

@@ -24,6 +24,13 @@ pub struct Gauges {
     pub log_fsync_seconds: f64,
     /// Attempts at appends that were repeated since the start.
     pub append_retries: u64,
+    /// By partition.
+    pub partitions: BTreeMap<u16, PartitionGauges>,
+}
+
+/// The health of a node and its cluster at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HealthGauges {
     /// Bytes that the node can still write; `None` if the system does not say.
     pub disk_free_bytes: Option<u64>,
     /// The resident memory of the process; `None` if the system does not say.
@@ -35,7 +42,16 @@ pub struct Gauges {
     /// All nodes that were not removed, by number.
     pub members: BTreeMap<u64, MemberGauges>,
     /// By partition.
-    pub partitions: BTreeMap<u16, PartitionGauges>,
+    pub partitions: BTreeMap<u16, ReplicationGauges>,
+}
+
+/// The replication of a partition, as this node sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReplicationGauges {
+    /// Whether it has a leader with a majority.
+    pub has_leader: bool,
+    /// Voting replicas that are alive and up to date.
+    pub replicas_in_sync: u64,
 }
 
 /// A member of the cluster, as this node sees it.
@@ -52,10 +68,6 @@ pub struct MemberGauges {
 pub struct PartitionGauges {
     /// Whether this node leads it.
     pub is_leader: bool,
-    /// Whether it has a leader with a majority.
-    pub has_leader: bool,
-    /// Voting replicas that are alive and up to date.
-    pub replicas_in_sync: u64,
     /// Raft's term.
     pub term: u64,
     /// The newest committed offset that this node knows.
@@ -79,11 +91,24 @@ pub struct MinuteGauges {
     pub start_seconds: Option<u64>,
 }
 
-/// Shows the values of the last calls of [`GaugeCollector::show`] and [`GaugeCollector::show_minutes`].
+/// A source for which this node is responsible.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SourceGauges {
+    /// Whether its last fetch and commit have succeeded.
+    pub is_running: bool,
+    /// Whether an admin has paused it.
+    pub is_paused: bool,
+    /// The offsets that were not read yet at the last fetch, if there was one.
+    pub lag_records: Option<u64>,
+}
+
+/// Shows the values of the last call of each of its `show` methods.
 #[derive(Debug, Clone, Default)]
 pub struct GaugeCollector {
     gauges: Arc<Mutex<Gauges>>,
+    health: Arc<Mutex<HealthGauges>>,
     minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
+    sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
 }
 
 impl GaugeCollector {
@@ -92,17 +117,28 @@ impl GaugeCollector {
         *lock(&self.gauges) = figures;
     }
 
+    /// Replaces the health gauges.
+    pub fn show_health(&self, health: HealthGauges) {
+        *lock(&self.health) = health;
+    }
+
     /// Replaces the stored minutes, by partition.
     pub fn show_minutes(&self, minutes: BTreeMap<u16, MinuteGauges>) {
         *lock(&self.minutes) = minutes;
+    }
+
+    /// Replaces the sources, by name.
+    pub fn show_sources(&self, sources: BTreeMap<String, SourceGauges>) {
+        *lock(&self.sources) = sources;
     }
 }
 
 impl Collector for GaugeCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let figures = lock(&self.gauges).clone();
+        let health = lock(&self.health).clone();
         for (name, unit, help, value) in NODE_GAUGES {
-            if let Some(value) = value(&figures) {
+            if let Some(value) = value(&figures, &health) {
                 ConstGauge::new(value).encode(encoder.encode_descriptor(
                     name,
                     help,
@@ -120,7 +156,7 @@ impl Collector for GaugeCollector {
         ConstGauge::new(1_u64).encode(family.encode_family(&[("version", env!("CARGO_PKG_VERSION"))])?)?;
         let help = "1 if this node has heard from the member recently, otherwise 0";
         let mut family = encoder.encode_descriptor("cluster_member_alive", help, None, MetricType::Gauge)?;
-        for (id, member) in &figures.members {
+        for (id, member) in &health.members {
             let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
             ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
         }
@@ -139,6 +175,12 @@ impl Collector for GaugeCollector {
             None,
             MetricType::Counter,
         )?)?;
+        for (name, help, value) in REPLICATION_GAUGES {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for (partition, gauges) in &health.partitions {
+                encode_labelled(&mut family, *partition, value(gauges) as f64)?;
+            }
+        }
         for (name, unit, help, figure) in PARTITION_GAUGES {
             let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), MetricType::Gauge)?;
             for (partition, figures) in &figures.partitions {
@@ -154,11 +196,35 @@ impl Collector for GaugeCollector {
                 }
             }
         }
+        let sources = lock(&self.sources).clone();
+        for (name, help, value) in SOURCE_GAUGES {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for (source, gauges) in &sources {
+                if let Some(value) = value(gauges) {
+                    ConstGauge::new(value).encode(family.encode_family(&[("source", source.as_str())])?)?;
+                }
+            }
+        }
         Ok(())
     }
 }
 
-type NodeGauge = (&'static str, Option<Unit>, &'static str, fn(&Gauges) -> Option<u64>);
+type SourceGauge = (&'static str, &'static str, fn(&SourceGauges) -> Option<u64>);
+
+/// The gauges of each source. Only one node reports them at a time.
+const SOURCE_GAUGES: [SourceGauge; 3] = [
+    (
+        "source_running",
+        "1 if the source is reading its topic, otherwise 0. Only its current node reports a source",
+        |gauges| Some(gauges.is_running.into()),
+    ),
+    ("source_paused", "1 if an admin has paused the source, otherwise 0", |gauges| Some(gauges.is_paused.into())),
+    ("source_lag_records", "Offsets of the topic that were not read yet at the last fetch", |gauges| {
+        gauges.lag_records
+    }),
+];
+
+type NodeGauge = (&'static str, Option<Unit>, &'static str, fn(&Gauges, &HealthGauges) -> Option<u64>);
 
 /// The gauges without labels. A gauge without a value is left out.
 const NODE_GAUGES: [NodeGauge; 8] = [
@@ -166,43 +232,48 @@ const NODE_GAUGES: [NodeGauge; 8] = [
         "log",
         Some(Unit::Bytes),
         "Bytes of entries in the write-ahead log, for partitions of which this node has a replica",
-        |gauges| Some(gauges.log_bytes),
+        |gauges, _| Some(gauges.log_bytes),
     ),
-    ("disk", Some(Unit::Bytes), "Size of all files in the data directory", |gauges| Some(gauges.disk_bytes)),
-    ("disk_free", Some(Unit::Bytes), "Free space on the file system of the data directory", |gauges| {
-        gauges.disk_free_bytes
+    ("disk", Some(Unit::Bytes), "Size of all files in the data directory", |gauges, _| Some(gauges.disk_bytes)),
+    ("disk_free", Some(Unit::Bytes), "Free space on the file system of the data directory", |_, health| {
+        health.disk_free_bytes
     }),
-    ("node_ready", None, "1 if `/readyz` returns 200, otherwise 0", |gauges| Some(gauges.is_ready.into())),
-    ("node_memory", Some(Unit::Bytes), "Resident memory of the process. Only reported on Linux", |gauges| {
-        gauges.memory_bytes
+    ("node_ready", None, "1 if `/readyz` returns 200, otherwise 0", |_, health| Some(health.is_ready.into())),
+    ("node_memory", Some(Unit::Bytes), "Resident memory of the process. Only reported on Linux", |_, health| {
+        health.memory_bytes
     }),
-    ("cluster_members", None, "Nodes in the cluster, or 0 while this node is starting", |gauges| {
-        Some(gauges.members.len() as u64)
+    ("cluster_members", None, "Nodes in the cluster, or 0 while this node is starting", |_, health| {
+        Some(health.members.len() as u64)
     }),
-    ("cluster_members_alive", None, "Nodes that this node has heard from recently, including itself", |gauges| {
-        Some(gauges.members.values().filter(|member| member.is_alive).count() as u64)
+    ("cluster_members_alive", None, "Nodes that this node has heard from recently, including itself", |_, health| {
+        Some(health.members.values().filter(|member| member.is_alive).count() as u64)
     }),
     (
         "cluster_replicas_wanted",
         None,
         "Replicas that each partition should have: the replication factor, or the number of members if that is lower",
-        |gauges| Some(gauges.replicas_wanted),
+        |_, health| Some(health.replicas_wanted),
+    ),
+];
+
+type ReplicationGauge = (&'static str, &'static str, fn(&ReplicationGauges) -> u64);
+
+/// The replication of each partition, with the label `partition`.
+const REPLICATION_GAUGES: [ReplicationGauge; 2] = [
+    ("partition_has_leader", "1 if the partition has a leader with a majority, otherwise 0", |gauges| {
+        gauges.has_leader.into()
+    }),
+    (
+        "partition_replicas_in_sync",
+        "Voting replicas that are alive and up to date, or 0 if the partition has no leader",
+        |gauges| gauges.replicas_in_sync,
     ),
 ];
 
 type PartitionGauge = (&'static str, Option<Unit>, &'static str, fn(&PartitionGauges) -> f64);
 
 /// The gauges of each partition, with the label `partition`.
-const PARTITION_GAUGES: [PartitionGauge; 9] = [
-    ("partition_has_leader", None, "1 if the partition has a leader with a majority, otherwise 0", |figures| {
-        f64::from(u8::from(figures.has_leader))
-    }),
-    (
-        "partition_replicas_in_sync",
-        None,
-        "Voting replicas that are alive and up to date, or 0 if the partition has no leader",
-        |figures| figures.replicas_in_sync as f64,
-    ),
+const PARTITION_GAUGES: [PartitionGauge; 7] = [
     (
         "partition_is_leader",
         None,

@@ -9,13 +9,17 @@
 mod access;
 mod exposition;
 mod gauges;
+mod kafka;
 mod otlp;
 mod overload;
 mod rejections;
 
 pub use access::AccessMetrics;
 pub use exposition::Exposition;
-pub use gauges::{GaugeCollector, Gauges, MemberGauges, MinuteGauges, PartitionGauges};
+pub use gauges::{
+    GaugeCollector, Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges, SourceGauges,
+};
+pub use kafka::KafkaMetrics;
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
 pub use rejections::RejectionCounts;
@@ -38,16 +42,22 @@ pub struct Metrics {
     pub ingest: IngestMetrics,
     /// What OpenTelemetry exporters send besides requests.
     pub otlp: OtlpMetrics,
+    /// The port for Kafka producers.
+    pub kafka: KafkaMetrics,
     /// Aggregating events into rollups.
     pub aggregate: AggregateMetrics,
     /// The stored rollups of this node's replicas.
     pub store: StoreMetrics,
     /// Answering questions.
     pub query: QueryMetrics,
+    /// Bytes that queries and their unread responses have reserved.
+    pub query_memory_bytes: Level,
     /// Keys and certificates.
     pub access: AccessMetrics,
     /// The HTTP server.
     pub http: HttpMetrics,
+    /// Shared resources that were used up.
+    pub overload: Overload,
     /// Figures that are read when they are asked for.
     pub board: GaugeCollector,
     registry: Arc<Registry>,
@@ -76,8 +86,6 @@ pub struct IngestMetrics {
     pub clock_skew: Counter,
     /// Time from an entry's first append to its answer, retries included.
     pub append_seconds: Histogram,
-    /// Shared resources that were used up.
-    pub overload: Overload,
 }
 
 /// Aggregating events into rollups.
@@ -129,10 +137,6 @@ pub struct QueryMetrics {
     pub cache_bytes: Level,
     /// Time from a question to its answer.
     pub answer_seconds: Histogram,
-    /// Bytes that queries and their unread responses have reserved.
-    pub memory_bytes: Level,
-    /// Shared resources that were used up.
-    pub overload: Overload,
 }
 
 /// The HTTP server.
@@ -152,16 +156,32 @@ impl Metrics {
         let mut registry = Registry::with_prefix("hourmark");
         let board = GaugeCollector::default();
         let overload = Overload::default();
-        let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"), &overload);
+        let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"));
         let otlp = OtlpMetrics::register(registry.sub_registry_with_prefix("otlp"));
+        let kafka = KafkaMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
         let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
-        let query = QueryMetrics::register(registry.sub_registry_with_prefix("query"), &overload);
-        let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"), &overload);
+        let queries = registry.sub_registry_with_prefix("query");
+        let query = QueryMetrics::register(queries);
+        let query_memory_bytes = byte_level(queries, "memory", "Memory reserved by queries and their unread responses");
+        let access = AccessMetrics::register(registry.sub_registry_with_prefix("access"));
         let http = HttpMetrics::register(registry.sub_registry_with_prefix("http"), &overload);
-        registry.register_collector(Box::new(overload));
+        registry.register_collector(Box::new(overload.clone()));
         registry.register_collector(Box::new(board.clone()));
-        Metrics { ingest, otlp, aggregate, store, query, access, http, board, registry: Arc::new(registry) }
+        Metrics {
+            ingest,
+            otlp,
+            kafka,
+            aggregate,
+            store,
+            query,
+            query_memory_bytes,
+            access,
+            http,
+            overload,
+            board,
+            registry: Arc::new(registry),
+        }
     }
 
     /// Formats all metrics for `/metrics`.
@@ -217,11 +237,14 @@ fn timing(registry: &mut Registry, name: &str, help: &str) -> Histogram {
 }
 
 impl IngestMetrics {
-    fn register(registry: &mut Registry, overload: &Overload) -> IngestMetrics {
+    fn register(registry: &mut Registry) -> IngestMetrics {
         IngestMetrics {
-            overload: overload.clone(),
             requests: counter(registry, "requests", "Ingest requests that received a response, with any status"),
-            refused: counter(registry, "refused", "Ingest requests rejected with status 429 or 503"),
+            refused: counter(
+                registry,
+                "refused",
+                "Ingest requests rejected with status 429 or 503, or with a retriable Kafka error",
+            ),
             accepted: counter(registry, "events_accepted", "Events stored durably and counted"),
             duplicate: counter(registry, "events_duplicate", "Events in retried requests that were already counted"),
             rejected: counter(registry, "events_rejected", "Rejected lines"),
@@ -281,7 +304,7 @@ impl StoreMetrics {
 }
 
 impl QueryMetrics {
-    fn register(registry: &mut Registry, overload: &Overload) -> QueryMetrics {
+    fn register(registry: &mut Registry) -> QueryMetrics {
         QueryMetrics {
             requests: counter(registry, "requests", "Queries received"),
             unavailable: counter(registry, "unavailable", "Queries that returned status 503"),
@@ -294,8 +317,6 @@ impl QueryMetrics {
             ),
             cache_bytes: byte_level(registry, "cache", "Bytes of cached rollups"),
             answer_seconds: timing(registry, "answer", "Query latency"),
-            memory_bytes: byte_level(registry, "memory", "Memory reserved by queries and their unread responses"),
-            overload: overload.clone(),
         }
     }
 }
@@ -341,10 +362,11 @@ mod tests {
     }
 
     /// The headings of the table in the metrics reference, each with the second words of its metrics' names.
-    const SECTIONS: [(&str, &[&str]); 8] = [
+    const SECTIONS: [(&str, &[&str]); 9] = [
         ("Cluster", &["cluster"]),
         ("Node", &["node", "http"]),
         ("Ingest", &["ingest", "otlp"]),
+        ("Kafka", &["kafka", "source"]),
         ("Aggregation", &["aggregate"]),
         ("Partitions", &["partition"]),
         ("Storage", &["disk", "log", "store"]),
@@ -354,14 +376,17 @@ mod tests {
 
     fn with_every_series() -> Metrics {
         let metrics = Metrics::new();
-        metrics.board.show(Gauges {
+        metrics.board.show(Gauges { partitions: [(0, PartitionGauges::default())].into(), ..Gauges::default() });
+        metrics.board.show_health(HealthGauges {
             memory_bytes: Some(0),
             disk_free_bytes: Some(0),
             members: [(1, MemberGauges::default())].into(),
-            partitions: [(0, PartitionGauges::default())].into(),
-            ..Gauges::default()
+            partitions: [(0, ReplicationGauges::default())].into(),
+            ..HealthGauges::default()
         });
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
+        let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
+        metrics.board.show_sources([("shop".to_owned(), source)].into());
         metrics
     }
 

@@ -91,8 +91,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn every_overload_is_counted_under_its_resource() {
         let metrics = Metrics::new();
-        metrics.query.overload.report(Resource::QueryMemory, Some("grafana"));
-        metrics.query.overload.report(Resource::QueryMemory, None);
+        metrics.overload.report(Resource::QueryMemory, Some("grafana"));
+        metrics.overload.report(Resource::QueryMemory, None);
         metrics.http.overload.report(Resource::Connections, None);
         let text = metrics.text(Exposition::Prometheus);
         for (resource, count) in [("query_memory", 2), ("connections", 1), ("exports", 0)] {

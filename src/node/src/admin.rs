@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::environment::{DiskUsage, Environment};
 use cluster::{Cluster, NodeId, Offset, PartitionId};
 use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
-use hourmark_metrics::{Gauges, MemberGauges, MinuteGauges, PartitionGauges};
+use hourmark_metrics::{Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges};
 use hourmark_model::format::Quarantined;
 use hourmark_query::Query;
 use hourmark_server::admin::{Progress, Source};
@@ -162,6 +162,10 @@ impl Source for NodeSource {
     }
 
     async fn figures(&self) -> Gauges {
+        self.gauges().await.0
+    }
+
+    async fn gauges(&self) -> (Gauges, HealthGauges) {
         self.exposure.measure();
         let disk = self.disk_usage().await;
         let log = self.cluster.log_activity();
@@ -172,8 +176,6 @@ impl Source for NodeSource {
             let stored = self.store.find(partition.id).map(|state| state.figures()).unwrap_or_default();
             let figures = PartitionGauges {
                 is_leader: leaderships.contains_key(&partition.id),
-                has_leader: partition.leader.is_some(),
-                replicas_in_sync: partition.replicas.len() as u64,
                 term: partition.term.0,
                 commit_offset: number(partition.commit_offset),
                 consumed_offset: number(stored.consumed),
@@ -186,18 +188,26 @@ impl Source for NodeSource {
         // The status has all partitions of the cluster, with their leaders' figures where this node has no replica.
         let held = status.partitions.iter().filter(|partition| self.cluster.replica(partition.id).is_some());
         let member = |node: &cluster::NodeStatus| MemberGauges { name: node.name.clone(), is_alive: node.alive };
-        Gauges {
+        let replication = status.partitions.iter().map(|partition| {
+            let replicas_in_sync = partition.replicas.len() as u64;
+            (partition.id.0, ReplicationGauges { has_leader: partition.leader.is_some(), replicas_in_sync })
+        });
+        let health = HealthGauges {
             members: status.nodes.iter().map(|node| (node.id.0, member(node))).collect(),
             replicas_wanted: status.nodes.len().min(self.cluster.replication_factor().into()) as u64,
             is_ready: self.cluster.ready().is_ok(),
             memory_bytes: self.environment.tasks.resident_bytes(),
+            disk_free_bytes: disk.as_ref().map(|disk| disk.free_bytes),
+            partitions: replication.collect(),
+        };
+        let gauges = Gauges {
             log_bytes: held.map(|partition| partition.log_bytes).sum(),
             disk_bytes: disk.as_ref().map_or(0, |disk| disk.used_bytes),
-            disk_free_bytes: disk.map(|disk| disk.free_bytes),
             log_fsyncs: log.syncs,
             log_fsync_seconds: log.sync_time.as_secs_f64(),
             append_retries: self.cluster.append_retries(),
             partitions: partitions.collect(),
-        }
+        };
+        (gauges, health)
     }
 }

@@ -6,6 +6,7 @@ use cluster::Cluster;
 use cluster::environment::Environment;
 use cluster::history::{self, Observation};
 use futures::future::join_all;
+use hourmark_kafka::bad_records::BadRecords;
 use hourmark_metrics::RejectionCounts;
 use hourmark_model::domain::{Expiry, Hour, Selection};
 use hourmark_model::format::{Command, MinuteLimits};
@@ -29,7 +30,7 @@ const SCRUB_PAUSE_MAX: Duration = Duration::from_hours(24);
 const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_hours(24);
 
 /// A node does not learn of erasures in partitions of which it has no replica. So it removes the metrics of apps that have had no
-/// rejected lines for this long, which takes at most twice as long.
+/// rejected lines for this long, and bad Kafka records of this age, which takes at most twice as long.
 const IDLE_APP_INTERVAL: Duration = Duration::from_hours(12);
 
 /// The parts of the node that this takes.
@@ -41,12 +42,14 @@ pub struct ErasureTasks {
     pub settings: CurrentSettings,
     /// The only metric that names apps.
     pub rejections: RejectionCounts,
+    /// The raw values of some Kafka records.
+    pub bad_records: BadRecords,
 }
 
 impl ErasureTasks {
     /// Starts the tasks. `scrub_pause`: the least time between two scrubs.
     pub fn start(self, environment: &Environment, scrub_pause: Duration) {
-        environment.tasks.spawn("sweep", sweep(self.store.clone(), self.rejections.clone()));
+        environment.tasks.spawn("sweep", sweep(self.store.clone(), self.rejections.clone(), self.bad_records.clone()));
         environment.tasks.spawn("compaction", compact(self.store.clone(), self.settings.clone()));
         environment.tasks.spawn("scrub", scrub(self.cluster.clone(), self.store.clone(), scrub_pause));
         environment.tasks.spawn("minute expiry", self.clone().expire_minutes());
@@ -101,15 +104,17 @@ impl ErasureTasks {
     }
 }
 
-async fn sweep(store: Store, rejections: RejectionCounts) {
+async fn sweep(store: Store, rejections: RejectionCounts, bad_records: BadRecords) {
     let mut idle_checked_at = Instant::now();
     loop {
         sleep(LOOK_INTERVAL).await;
-        for selection in store.sweep().await {
+        for selection in store.sweep_and_list().await {
             rejections.forget_apps(|app| selection.next_hours(app, Hour(0)).is_some());
+            bad_records.clear();
         }
         if idle_checked_at.elapsed() >= IDLE_APP_INTERVAL {
             rejections.forget_idle_apps();
+            bad_records.forget_older_than(IDLE_APP_INTERVAL);
             idle_checked_at = Instant::now();
         }
     }

@@ -2,7 +2,7 @@
 
 use cluster::Cluster;
 use hourmark_api::SecurityResponse;
-use hourmark_config::Config;
+use hourmark_config::NodeConfig;
 use hourmark_metrics::AccessMetrics;
 use hourmark_server::access::KeyGate;
 
@@ -11,6 +11,7 @@ pub struct Exposure {
     /// The addresses that are beyond loopback.
     http: Option<String>,
     otlp: Option<String>,
+    kafka: Option<String>,
     nodes: Option<String>,
     has_https: bool,
     gate: KeyGate,
@@ -20,11 +21,14 @@ pub struct Exposure {
 
 impl Exposure {
     /// That of the node with these settings. Logs what is open.
-    pub fn announce(config: &Config, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
-        let (http, nodes) = (beyond_loopback(&config.http_addr), beyond_loopback(&config.cluster_addr));
+    pub fn announce(config: &NodeConfig, gate: &KeyGate, cluster: &Cluster, metrics: &AccessMetrics) -> Exposure {
+        let (http, nodes) = (beyond_loopback(&config.base.http_addr), beyond_loopback(&config.base.cluster_addr));
         let otlp = config.otlp.addresses.iter().map(String::as_str).find_map(beyond_loopback);
+        let kafka = Some(&config.kafka.address).filter(|address| !address.is_empty());
+        let kafka = kafka.and_then(|address| beyond_loopback(address));
         let (gate, cluster, metrics) = (gate.clone(), cluster.clone(), metrics.clone());
-        let exposure = Exposure { http, otlp, nodes, has_https: !config.tls_cert.is_empty(), gate, cluster, metrics };
+        let exposure =
+            Exposure { http, otlp, kafka, nodes, has_https: !config.base.tls_cert.is_empty(), gate, cluster, metrics };
         exposure.warnings().into_iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
         exposure
     }
@@ -33,7 +37,8 @@ impl Exposure {
     fn warnings(&self) -> [Option<String>; 2] {
         let open = match (&self.http, &self.otlp) {
             (Some(address), _) => Some((address, "read, write and erase data")),
-            (None, otlp) => otlp.as_ref().map(|address| (address, "send spans")),
+            (None, Some(address)) => Some((address, "send spans")),
+            (None, None) => self.kafka.as_ref().map(|address| (address, "send Kafka records")),
         };
         let http = open.filter(|_| !self.gate.is_closed()).map(|(address, actions)| {
             format!(

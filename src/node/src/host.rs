@@ -1,7 +1,9 @@
 //! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
 
+use super::brokers;
 use super::outcomes;
 use super::settings::ClusterSettings;
+use super::sources::{self, Supervisor};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, is_exhausted};
@@ -30,6 +32,8 @@ pub struct ProductHost {
     gate: KeyGate,
     store: OnceCell<Store>,
     led: OnceLock<LedPartitions>,
+    kafka_address: OnceLock<String>,
+    sources: OnceLock<Arc<Supervisor>>,
 }
 
 impl ProductHost {
@@ -43,7 +47,18 @@ impl ProductHost {
         gate: KeyGate,
     ) -> ProductHost {
         let (store, led) = (OnceCell::new(), OnceLock::new());
-        ProductHost { environment, engine, policy, metrics, starting, gate, store, led }
+        ProductHost {
+            environment,
+            engine,
+            policy,
+            metrics,
+            starting,
+            gate,
+            store,
+            led,
+            kafka_address: OnceLock::new(),
+            sources: OnceLock::new(),
+        }
     }
 
     /// Returns the node's store. The first call opens it with the cluster's settings.
@@ -77,6 +92,16 @@ impl ProductHost {
         }
     }
 
+    /// Tells other nodes from now on that this one accepts Kafka producers at this address.
+    pub fn advertise_kafka(&self, address: String) {
+        self.kafka_address.get_or_init(|| address);
+    }
+
+    /// Responds to other nodes' requests about sources from now on.
+    pub fn serve_sources(&self, supervisor: Arc<Supervisor>) {
+        self.sources.get_or_init(|| supervisor);
+    }
+
     /// Answers questions of other nodes from now on.
     pub fn answer_by(&self, led: LedPartitions) {
         // An error would mean a second call, but a node calls this once.
@@ -108,6 +133,13 @@ impl Host for ProductHost {
     }
 
     async fn serve(&self, partition: PartitionId, request: Bytes) -> Bytes {
+        if brokers::is_request(&request) {
+            return brokers::serve(self.kafka_address.get());
+        }
+        if sources::is_request(&request) {
+            let Some(supervisor) = self.sources.get() else { return Bytes::new() };
+            return supervisor.serve(partition, &request).await;
+        }
         if let Some(store) = self.store.get().filter(|_| outcomes::is_question(&request)) {
             return outcomes::serve(store, partition, &request).await;
         }

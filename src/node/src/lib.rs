@@ -8,6 +8,7 @@
 mod admin;
 mod append;
 mod apps;
+mod brokers;
 mod certificates;
 mod commands;
 mod current_settings;
@@ -17,6 +18,7 @@ mod feature_level;
 mod freshness;
 mod host;
 mod housekeeping;
+mod kafka;
 mod notice;
 mod outcomes;
 mod partition;
@@ -24,6 +26,7 @@ mod partition;
 mod planted;
 mod reads;
 mod settings;
+mod sources;
 
 pub use certificates::ReadFile;
 pub use notice::NOTICE_FILE;
@@ -43,8 +46,9 @@ use futures::future::BoxFuture;
 use host::ProductHost;
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::{KnownApps, Workers};
-use hourmark_config::Config;
+use hourmark_config::{Config, NodeConfig};
 use hourmark_ingest::Intake;
+use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::{Level, Metrics, Resource};
 use hourmark_model::format::FEATURE_LEVEL;
 use hourmark_query::{LedPartitions, Query};
@@ -53,6 +57,7 @@ use hourmark_server::admin::{Eraser, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
 use hourmark_store::{Engine, Policy, Store};
+use kafka::{Kafka, OpenError};
 use partition::LedPartition;
 use reads::{ClusterPartitions, OpenReads, StoreReads};
 use settings::ClusterSettings;
@@ -92,9 +97,21 @@ const _: () = assert!(hourmark_model::domain::SLOTS as usize == cluster::SLOTS);
 /// How long requests in progress may take when the node shuts down.
 const HTTP_GRACE: Duration = Duration::from_secs(5);
 
-/// Runs a node until `shutdown` completes. Calls `ready` once the node serves.
+/// Like [`run_with`], with the defaults for all but the base settings.
 pub async fn run(
     config: Config,
+    environment: Environment,
+    engine: Engine,
+    read_file: ReadFile,
+    shutdown: impl Future<Output = ()>,
+    ready: impl FnOnce(&Ready),
+) -> Result<(), Error> {
+    run_with(config.into(), environment, engine, read_file, shutdown, ready).await
+}
+
+/// Runs a node until `shutdown` completes. Calls `ready` once the node serves.
+pub async fn run_with(
+    config: NodeConfig,
     environment: Environment,
     engine: Engine,
     read_file: ReadFile,
@@ -127,9 +144,9 @@ pub async fn run(
     outcome
 }
 
-/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run`].
+/// Boxed, so that the node is compiled once, here, and not again in each crate that awaits [`run_with`].
 fn start<'a>(
-    config: &'a Config,
+    config: &'a NodeConfig,
     environment: &'a Environment,
     engine: Engine,
     read_file: ReadFile,
@@ -144,19 +161,22 @@ struct Node {
     aggregation: Aggregation,
     store: Store,
     server: http::Server,
+    kafka: Kafka,
 }
 
 impl Node {
     async fn start(
-        config: &Config,
+        node_config: &NodeConfig,
         environment: &Environment,
         engine: Engine,
         read_file: ReadFile,
     ) -> Result<Node, Error> {
+        let config = &node_config.base;
         let metrics = Metrics::new();
         // The HTTP server comes first: while the node starts, it answers what the node waits for.
         let starting = Starting::default();
-        let (server, gate) = start_http(config, environment, &read_file, &starting, &metrics).await?;
+        let (server, gate) = start_http(node_config, environment, &read_file, &starting, &metrics).await?;
+        let mut kafka = Kafka::open(node_config, environment, &read_file, &metrics).await.map_err(kafka_error)?;
         let (_, port) = server.address().rsplit_once(':').unwrap_or_default();
         let http_address = config.advertised_http_address(port);
         let tls = tls(Files::of_cluster(config, &read_file), environment, &metrics.access.expiry[1]).await?;
@@ -177,7 +197,7 @@ impl Node {
         housekeeping::start(environment, &cluster, &store, &aggregation);
         freshness::start(environment, &cluster, &store);
         // Reads: other nodes ask this one through the host, clients through `query`.
-        let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.query.overload));
+        let scanners = Arc::new(Workers::new(&environment.tasks, Resource::QueryCpu, &metrics.overload));
         let stored: Arc<dyn hourmark_query::StoredReads> =
             Arc::new(StoreReads { store: store.clone(), tasks: environment.tasks.clone(), scanners: scanners.clone() });
         #[cfg(feature = "planted-bugs")]
@@ -199,42 +219,50 @@ impl Node {
             Arc::new(current.clone()),
             &environment.tasks,
             query_settings,
-            metrics.query.clone(),
+            &metrics,
         );
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
-        let eraser = start_erasing(config, environment, &cluster, &store, current.clone(), &metrics);
+        let eraser = start_erasing(config, environment, &cluster, &store, current.clone(), &metrics, &kafka);
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
-        let intake = Intake::new(environment, append, ingest_settings(config), metrics.ingest.clone());
-        let otlp = hourmark_server::ingest::otlp::endpoints(intake.clone(), &config.otlp.exclude, metrics.otlp.clone());
+        let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
+        let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
+        let writer = Writer::new(environment, intake.clone(), append, kafka.bad_records.clone());
+        let (supervisor, sources) = sources::start(environment, &cluster, &store, writer, &metrics.board);
+        host.serve_sources(supervisor);
+        let otlp =
+            hourmark_server::ingest::otlp::endpoints(intake.clone(), &node_config.otlp.exclude, metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
             store: store.clone(),
             settings,
-            exposure: Exposure::announce(config, &gate, &cluster, &metrics.access),
+            exposure: Exposure::announce(node_config, &gate, &cluster, &metrics.access),
             notice: notice::read(&config.data_dir, &read_file),
             environment: environment.clone(),
         };
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
         let erase = hourmark_server::admin::erase_endpoints(eraser);
         gate.enter(&cluster);
+        kafka.serve(&cluster, &host, &intake, &gate);
         server.switch(http::assemble([
             hourmark_server::ingest::endpoints(intake),
             otlp,
+            hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
             hourmark_server::query::endpoints(query),
             admin,
             erase,
+            sources,
             hourmark_server::access::endpoints(gate),
             hourmark_server::dashboard::endpoints(),
         ]));
         let ready = Ready { node_name: cluster.node_name(), http_address, cluster_address: cluster.cluster_address() };
-        Ok(Node { ready, cluster, aggregation, store, server })
+        Ok(Node { ready, cluster, aggregation, store, server, kafka })
     }
 
     /// Stops taking requests, hands leaderships over, and writes the store to disk.
     async fn stop(self) {
-        if !self.server.shutdown(HTTP_GRACE).await {
+        if tokio::join!(self.server.shutdown(HTTP_GRACE), self.kafka.shutdown(HTTP_GRACE)) != (true, true) {
             tracing::warn!("aborting requests that did not finish before shutdown");
         }
         self.cluster.shutdown().await;
@@ -246,17 +274,18 @@ impl Node {
 }
 
 async fn start_http(
-    config: &Config,
+    node_config: &NodeConfig,
     environment: &Environment,
     read_file: &ReadFile,
     starting: &Starting,
     metrics: &Metrics,
 ) -> Result<(http::Server, KeyGate), Error> {
+    let config = &node_config.base;
     let tls = tls(Files::of_http(config, read_file), environment, &metrics.access.expiry[0]).await?;
     let mut server = BoundServer::listen(environment, &config.http_addr).await.map_err(|error| {
         Error::Failed(format!("cannot listen for HTTP on {}: {error}; choose another --http-addr", config.http_addr))
     })?;
-    for address in &config.otlp.addresses {
+    for address in &node_config.otlp.addresses {
         server.listen_for_otlp(address).await.map_err(|error| {
             Error::Failed(format!("cannot listen for OTLP on {address}: {error}; choose another --otlp-addr"))
         })?;
@@ -266,7 +295,8 @@ async fn start_http(
     let request_timeout = limits.request_timeout.max(2 * config.request_deadline);
     let limits = Limits { request_timeout, ..limits }.within(config.open_files_max);
     let refuses_plain = tls.is_some() && !config.allow_plain_http;
-    let gate = KeyGate::new(environment, config.admin_key.as_ref(), refuses_plain, metrics.access.clone());
+    let (access, overload) = (metrics.access.clone(), metrics.overload.clone());
+    let gate = KeyGate::with_overload(environment, config.admin_key.as_ref(), refuses_plain, access, overload);
     let requests_max = ingest_settings(config).in_flight_requests_max.min(limits.connections_max as u64);
     gate.limit_requests_per_key(hourmark_ingest::key_share(requests_max));
     let guard = Guard { tls, origins: Origins(config.cors_origins.clone()), gate: Arc::new(gate.clone()) };
@@ -314,6 +344,7 @@ fn start_erasing(
     store: &Store,
     settings: CurrentSettings,
     metrics: &Metrics,
+    kafka: &Kafka,
 ) -> Arc<dyn Eraser> {
     let commands = Arc::new(Commands::new(cluster, environment, settings.clone()));
     let erasing = ErasureTasks {
@@ -322,6 +353,7 @@ fn start_erasing(
         commands: commands.clone(),
         settings,
         rejections: metrics.ingest.rejections.clone(),
+        bad_records: kafka.bad_records.clone(),
     };
     erasing.start(environment, config.write_out_interval);
     #[cfg(feature = "planted-bugs")]
@@ -389,6 +421,13 @@ fn ingest_settings(config: &Config) -> hourmark_ingest::Settings {
         future_max: config.max_future,
         age_max: config.event_age_max,
         ..hourmark_ingest::Settings::default()
+    }
+}
+
+fn kafka_error(error: OpenError) -> Error {
+    match error {
+        OpenError::Configuration(text) => Error::Configuration(text),
+        OpenError::Listen(text) => Error::Failed(text),
     }
 }
 

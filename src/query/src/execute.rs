@@ -19,7 +19,7 @@ use bytes::Bytes;
 use cluster_base::environment::Tasks;
 use cluster_base::{Offset, PartitionId};
 use futures::future::try_join_all;
-use hourmark_metrics::QueryMetrics;
+use hourmark_metrics::{Metrics, Overload, QueryMetrics};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::{AppSelection, HourSelection, StoredApps, StoredRollup, Token};
 use std::collections::BTreeMap;
@@ -59,6 +59,7 @@ struct Inner {
     shared_hours: SharedReads<(AppId, Hour), OneHour>,
     limits: Limits,
     metrics: QueryMetrics,
+    overload: Overload,
 }
 
 /// What a read of one hour has found.
@@ -87,19 +88,20 @@ impl Query {
         conditions: Arc<dyn Conditions>,
         tasks: &Tasks,
         settings: Settings,
-        metrics: QueryMetrics,
+        metrics: &Metrics,
     ) -> Query {
         let responses_bytes_max = settings.cache_bytes_max / RESPONSES_SHARE;
         let inner = Inner {
             partitions,
             stored,
             conditions,
-            rollup_cache: RollupCache::new(settings.cache_bytes_max - responses_bytes_max, metrics.clone()),
+            rollup_cache: RollupCache::new(settings.cache_bytes_max - responses_bytes_max, metrics.query.clone()),
             response_cache: ResponseCache::new(responses_bytes_max),
             shared_hours: SharedReads::default(),
-            limits: Limits::new(&settings, tasks, &metrics),
+            limits: Limits::new(&settings, tasks, metrics),
             settings,
-            metrics,
+            metrics: metrics.query.clone(),
+            overload: metrics.overload.clone(),
         };
         Query { inner: Arc::new(inner), ticket: None }
     }
@@ -166,6 +168,11 @@ impl Query {
     /// Returns the node's query counters and latency histogram.
     pub fn metrics(&self) -> &QueryMetrics {
         &self.inner.metrics
+    }
+
+    /// Where routes report the queries that they reject for lack of a resource.
+    pub fn overload(&self) -> &Overload {
+        &self.inner.overload
     }
 
     /// One hour of an app.

@@ -13,7 +13,7 @@ use super::settings::Settings;
 use bytes::Bytes;
 use cluster_base::environment::{Tasks, lock};
 use hourmark_auth::{Reservation, SharedLimit, Workers};
-use hourmark_metrics::{Level, Overload, QueryMetrics, Resource};
+use hourmark_metrics::{Level, Metrics, Overload, Resource};
 use std::sync::{Arc, Mutex};
 use tokio::time::{Instant, timeout_at};
 
@@ -63,12 +63,12 @@ struct CountedBody {
 }
 
 impl Limits {
-    pub(crate) fn new(settings: &Settings, tasks: &Tasks, metrics: &QueryMetrics) -> Limits {
+    pub(crate) fn new(settings: &Settings, tasks: &Tasks, metrics: &Metrics) -> Limits {
         Limits {
             linearizable: SharedLimit::new(settings.ranges_max),
             local: SharedLimit::new(settings.ranges_max),
             memory: SharedLimit::new(units(settings.memory_bytes_max)),
-            memory_level: metrics.memory_bytes.clone(),
+            memory_level: metrics.query_memory_bytes.clone(),
             overload: metrics.overload.clone(),
             workers: Arc::new(Workers::new(tasks, Resource::QueryCpu, &metrics.overload)),
         }

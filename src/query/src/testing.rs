@@ -129,7 +129,7 @@ impl Fake {
     /// Creates a [`Query`] that reads this cluster, with empty caches.
     pub fn query(&self) -> Query {
         let settings = self.settings.clone();
-        let (tasks, metrics) = (self.tasks.clone(), self.metrics.query.clone());
+        let (tasks, metrics) = (self.tasks.clone(), &self.metrics);
         Query::new(Arc::new(self.clone()), Arc::new(self.clone()), Arc::new(self.clone()), &tasks, settings, metrics)
     }
 

@@ -9,6 +9,7 @@ pub mod admin;
 pub mod dashboard;
 pub mod http;
 pub mod ingest;
+pub mod kafka;
 pub mod query;
 #[cfg(test)]
 mod tests;

@@ -225,9 +225,13 @@ impl Store {
         self.request_flush();
     }
 
-    /// Removes erased and expired rollups from the rows of all partitions, as far as that is possible now. Returns the selections of the
-    /// explicit erasures that it has finished.
-    pub async fn sweep(&self) -> Vec<Selection> {
+    /// Removes erased and expired rollups from the rows of all partitions, as far as that is possible now.
+    pub async fn sweep(&self) {
+        self.sweep_and_list().await;
+    }
+
+    /// Like [`Store::sweep`], and returns the selections of the explicit erasures that it has finished.
+    pub async fn sweep_and_list(&self) -> Vec<Selection> {
         let mut erased = Vec::new();
         for state in self.partitions() {
             match state.sweep().await {

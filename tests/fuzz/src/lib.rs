@@ -5,6 +5,7 @@
 pub mod batch;
 pub mod entry;
 pub mod frames;
+pub mod kafka;
 pub mod lines;
 pub mod log;
 pub mod otlp;

@@ -2,6 +2,7 @@
 
 pub mod apps;
 pub mod audit;
+pub mod bad_records;
 pub mod certs;
 pub mod completions;
 pub mod dev;
@@ -15,6 +16,7 @@ pub mod query;
 pub mod report;
 pub mod send;
 pub mod settings;
+pub mod source;
 pub mod start;
 pub mod status;
 pub mod top;

@@ -6,7 +6,7 @@ use crate::signals::Signals;
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::environment::{self, Environment};
 use hourmark_config::telemetry::LogFormat;
-use hourmark_config::{Config, Flags, SETTINGS, Setting, telemetry};
+use hourmark_config::{Config, Flags, NodeConfig, SETTINGS, Setting, telemetry};
 use hourmark_store::Engine;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -109,17 +109,17 @@ fn flag(setting: &'static Setting) -> Arg {
 /// Loads the configuration and runs the node on its own runtime.
 pub fn run(arguments: &Arguments) -> Outcome {
     let environment = |name: &str| std::env::var(name).ok();
-    let config = Config::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
-    telemetry::start_as(config.log_format, &config.log_filter).map_err(|error| {
+    let mut config = NodeConfig::load(&arguments.settings.0, environment, arguments.config.as_deref())?;
+    telemetry::start_as(config.log_format, &config.base.log_filter).map_err(|error| {
         Failure::new(
             Exit::Usage,
             format!("invalid log_filter: {error}; use a value such as warn or info,cluster=debug"),
         )
     })?;
     environment::create_private_files();
-    let open_files_max = environment::allow_many_open_files();
-    let config = Config { is_restored: arguments.restored, open_files_max, ..config };
-    let threads = match config.threads {
+    config.base.open_files_max = environment::allow_many_open_files();
+    config.base.is_restored = arguments.restored;
+    let threads = match config.base.threads {
         0 => cores(),
         threads => usize::from(threads),
     };
@@ -148,36 +148,35 @@ pub fn run(arguments: &Arguments) -> Outcome {
     }
 }
 
-async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
+async fn serve(config: NodeConfig, exit_with_parent: bool) -> Outcome {
     let mut signals = Signals::new()?;
     let format = config.log_format;
-    if config.data_dir == Config::default().data_dir {
-        let message = format!("using the default data directory {}; set --data-dir to change it", config.data_dir);
+    let data_dir = config.base.data_dir.clone();
+    if data_dir == Config::default().data_dir {
+        let message = format!("using the default data directory {data_dir}; set --data-dir to change it");
         match format {
             LogFormat::Text => tell(message),
             LogFormat::Json => tracing::info!("{message}"),
         }
     }
-    let environment = Environment::system(&config.data_dir)
-        .map_err(|error| Failure::io(format!("creating data directory {}", config.data_dir), &error))?;
+    let environment = Environment::system(&data_dir)
+        .map_err(|error| Failure::io(format!("creating data directory {data_dir}"), &error))?;
     // What `dev` starts may be temporary.
-    if let Some(place) = environment::volatile_file_system(config.data_dir.as_ref()).filter(|_| !exit_with_parent) {
+    if let Some(place) = environment::volatile_file_system(data_dir.as_ref()).filter(|_| !exit_with_parent) {
         warn(
             format,
             format_args!(
-                "data directory {} is in {place}, which is not persistent, so this node can lose acknowledged \
-             events; set --data-dir to a directory on a persistent disk",
-                config.data_dir
+                "data directory {data_dir} is in {place}, which is not persistent, so this node can lose acknowledged \
+             events; set --data-dir to a directory on a persistent disk"
             ),
         );
     }
-    if environment::birth(config.data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
+    if environment::birth(data_dir.as_ref()).is_ok_and(|birth| birth.is_none()) && !exit_with_parent {
         warn(
             format,
             format_args!(
-                "the file system of data directory {} does not record file creation times, so this node cannot \
-             detect that it was started from an outdated copy; if you restore backups, set wait_for_all",
-                config.data_dir
+                "the file system of data directory {data_dir} does not record file creation times, so this node cannot \
+             detect that it was started from an outdated copy; if you restore backups, set wait_for_all"
             ),
         );
     }
@@ -186,8 +185,7 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
         // A dropped sender means to stop, too.
         let _ = stopped.await;
     };
-    let engine =
-        Engine::Sled { data_directory: config.data_dir.clone().into(), cache_bytes: config.store_cache_bytes() };
+    let engine = Engine::Sled { data_directory: data_dir.into(), cache_bytes: config.base.store_cache_bytes() };
     let read_file = Arc::new(|path: &str| std::fs::read(path));
     let on_ready = |ready: &hourmark_node::Ready| {
         tracing::info!(
@@ -204,7 +202,7 @@ async fn serve(config: Config, exit_with_parent: bool) -> Outcome {
             ));
         }
     };
-    let mut node = std::pin::pin!(hourmark_node::run(config, environment, engine, read_file, shutdown, on_ready));
+    let mut node = std::pin::pin!(hourmark_node::run_with(config, environment, engine, read_file, shutdown, on_ready));
     let reason = tokio::select! {
         outcome = &mut node => return Ok(outcome?),
         () = signals.next() => "received a shutdown signal",

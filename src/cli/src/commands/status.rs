@@ -5,11 +5,12 @@ use crate::connection::{Connection, timeout};
 use crate::escape::escaped_lines;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
-use crate::{cluster_view, output};
-use futures::future::join_all;
-use hourmark_api::NodeState;
+use crate::{cluster_view, output, source_view};
+use futures::future::{join, join_all};
+use hourmark_api::{NodeState, SourceStatus, SourceStatuses};
 use hourmark_client::Client;
 use hourmark_model::domain::format_bytes;
+use hourmark_model::format::LEVEL_KAFKA;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +20,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Show the status of nodes and partitions
 ///
-/// Lists each node with its disk usage, and each partition with its leader, replicas and lag.
+/// Lists each node with its disk usage, and each partition with its leader, replicas and lag. If the cluster
+/// reads Kafka topics, also lists each source with the number of records that it has not read yet.
 ///
 /// The `lag` column (`lag_events` in JSON and CSV) counts events that are in the log but not yet in stored rollups.
 /// Queries already include these events. The `behind` column counts log entries that the slowest live replica has not
@@ -43,7 +45,8 @@ pub struct Arguments {
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Exit with code 1 if a node is down or does not respond over HTTP, or if a replica is missing or behind
+    /// Exit with code 1 if a node is down or does not respond over HTTP, if a replica is missing or behind, or if a
+    /// source is retrying or stopped
     #[arg(long)]
     check: bool,
     /// Maximum time to wait for a response
@@ -56,8 +59,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, arguments.timeout).await?;
     let format = arguments.output.format();
-    let own_views = own_views(&client, &view).await;
-    let status = Status::new(&view, &own_views);
+    let (own_views, sources) = join(own_views(&client, &view), sources(&client, &view)).await;
+    let status = Status::new(&view, &own_views).with_sources(sources);
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),
@@ -89,6 +92,14 @@ async fn own_views(client: &Client, view: &ClusterView) -> BTreeMap<u64, Cluster
     join_all(views).await.into_iter().flatten().collect()
 }
 
+/// Returns the state of the sources. A cluster below their feature level has none, and may not know the route.
+async fn sources(client: &Client, view: &ClusterView) -> Result<Vec<SourceStatus>, hourmark_client::Error> {
+    if view.feature_level < Some(LEVEL_KAFKA) {
+        return Ok(Vec::new());
+    }
+    Ok(client.ask::<SourceStatuses>("/v1/cluster/sources", NODE_TIMEOUT).await?.sources)
+}
+
 /// Describes what makes the cluster less tolerant of failures than it should be.
 fn problems(view: &ClusterView, own_views: &BTreeMap<u64, ClusterView>) -> Vec<String> {
     let names = NodeNames::of(view);
@@ -117,6 +128,7 @@ struct Status {
     feature_level: Option<u16>,
     nodes: Vec<NodeStatus>,
     partitions: Vec<PartitionStatus>,
+    sources: Vec<SourceStatus>,
     needs_key: bool,
     nodes_encrypted: bool,
     warnings: Vec<Warning>,
@@ -194,7 +206,17 @@ impl Status {
             feature_level: view.feature_level,
             nodes: view.nodes.iter().map(node).collect(),
             partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
+            sources: Vec::new(),
         }
+    }
+
+    fn with_sources(mut self, sources: Result<Vec<SourceStatus>, hourmark_client::Error>) -> Status {
+        match sources {
+            Ok(sources) => self.sources = sources,
+            Err(error) => self.problems.push(format!("cannot get the state of the sources: {error}")),
+        }
+        self.problems.extend(self.sources.iter().filter_map(source_view::problem));
+        self
     }
 
     fn to_text(&self) -> String {
@@ -208,13 +230,19 @@ impl Status {
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let warnings =
             self.warnings.iter().map(|Warning { node, text }| format!("\nwarning: {}: {text}", self.names.name(*node)));
-        let problems = self.problems.iter().map(|problem| format!("\nwarning: {problem}"));
+        // These are not problems of the cluster: one bad record must not fail `--check`.
+        let rejections = self.sources.iter().filter_map(source_view::rejections);
+        let problems = self.problems.iter().cloned().chain(rejections).map(|problem| format!("\nwarning: {problem}"));
         let notes: String = protections.chain(problems).chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
+        let sources = match self.sources.is_empty() {
+            true => String::new(),
+            false => format!("\n{}", source_view::table(&self.sources, |id| self.names.name(id)).fitted(1)),
+        };
         format!(
-            "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}\n{}",
+            "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}\n{}{sources}",
             self.cluster_id,
             self.nodes.len(),
             self.partitions.len(),
@@ -334,6 +362,31 @@ mod tests {
                      0  node-1  node-1, node-2     3     100        90   12       7\n        \
                      1  none    node-2             4\n"
         );
+    }
+
+    #[test]
+    fn sources_show_their_lag_and_a_stopped_one_is_a_problem() {
+        let sources = json!([
+            {"name": "api", "topic": "a", "state": "running", "node": 1, "lag_records": 42},
+            {"name": "shop", "topic": "s", "state": "stopped", "error": "records are missing"},
+        ]);
+        let status = Status::new(&view(100, None), &BTreeMap::new());
+        let text = status.with_sources(Ok(serde_json::from_value(sources).unwrap())).to_text();
+        assert!(text.contains("\nwarning: source shop is stopped: records are missing\n"), "{text}");
+        assert!(text.lines().any(|line| line.split_whitespace().eq(["api", "a", "running", "node-1", "42"])), "{text}");
+    }
+
+    #[test]
+    fn rejected_records_are_a_warning_that_does_not_fail_the_check() {
+        let sources = json!([{
+            "name": "api", "topic": "a", "state": "running", "accepted": 1, "rejected": 9, "last_rejection": "missing_app_id"
+        }]);
+        let status = Status::new(&view(100, None), &BTreeMap::new());
+        let problems = status.problems.clone();
+        let status = status.with_sources(Ok(serde_json::from_value(sources).unwrap()));
+        let text = status.to_text();
+        assert!(text.contains("source api has rejected 9 of 10 records, most recently with missing_app_id"), "{text}");
+        assert_eq!(status.problems, problems);
     }
 
     #[test]

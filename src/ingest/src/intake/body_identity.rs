@@ -14,6 +14,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 impl Intake {
     /// Decompresses a body, and returns the identity under which its retries are recognised. `options` is the text that says how the
     /// body is parsed: with other options or another content type, the same body has other events.
+    ///
+    /// Returns [`Error::Unsupported`] only while some nodes cannot identify a request by its body.
     pub async fn identify_by_body(
         &self,
         mut sent: Sent,
@@ -21,7 +23,7 @@ impl Intake {
         mut permit: Permit,
     ) -> Result<(Sent, Permit, (ProducerId, Sequence)), Error> {
         if !self.shared.append.identifies_bodies() {
-            return Err(Error::CannotDeduplicate);
+            return Err(Error::Unsupported("some nodes are too old to deduplicate it".to_owned()));
         }
         let seed = xxh3_64_with_seed(options.as_bytes(), type_number(sent.declared));
         let bytes_max = self.settings().body_bytes_max;

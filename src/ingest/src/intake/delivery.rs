@@ -28,8 +28,7 @@ use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
 use hourmark_model::domain::{DedupResult, Expiry, Identity, ProducerId, Sequence, TimeLimits};
 use hourmark_model::format::Part;
-use hourmark_readers::{Reason, Rejections};
-use std::ops::ControlFlow;
+use hourmark_readers::Reason;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -57,20 +56,64 @@ struct HomeDecision {
     events_total: u64,
 }
 
-impl Delivery<'_> {
-    /// Delivers a request without an identity. If the client sends it again, its events count again.
-    pub(super) async fn deliver_anonymous(
-        &self,
+/// A request that has passed all checks, and of which nothing is stored yet.
+pub struct Checked<'a> {
+    delivery: Delivery<'a>,
+    request: Request,
+    /// `None` for a request without an identity, and for a strict request with invalid lines. No partition sees the latter, so the client
+    /// can reuse its sequence for the fixed body.
+    identified: Option<Identified>,
+}
+
+/// What is needed to recognise a retry, and to parse it again.
+struct Identified {
+    source: Arc<dyn Source>,
+    /// Its limits are those of this node's clock.
+    identity: Identity,
+}
+
+impl Checked<'_> {
+    /// Stores the events, and returns when they are durable. Without an identity, they count again if the client sends them again.
+    pub async fn deliver(self) -> Result<Receipt, Error> {
+        let Checked { delivery, request, identified } = self;
+        let mut receipt = match identified {
+            None => delivery.deliver_anonymous(request).await?,
+            // Boxed, because it is large and many requests have no identity.
+            Some(identified) => Box::pin(delivery.deliver_identified(request, identified)).await?,
+        };
+        let metrics = &delivery.intake.shared.metrics;
+        metrics.accepted.inc_by(receipt.accepted);
+        metrics.duplicate.inc_by(receipt.duplicate);
+        authorization::unname_others(&mut receipt.rejections, delivery.permit.allowance());
+        delivery.intake.count(&receipt.rejections);
+        Ok(receipt)
+    }
+}
+
+impl<'a> Delivery<'a> {
+    /// Parses a request, and checks it against its key and the cluster's limits.
+    pub(super) async fn check(
+        self,
         source: Arc<dyn Source>,
         limits: TimeLimits,
-    ) -> Result<Receipt, Error> {
+        mut producer: Option<(ProducerId, Sequence)>,
+    ) -> Result<Checked<'a>, Error> {
         let slots = self.intake.shared.append.slots();
-        let (mut request, _) = self.intake.read(source, Hashing::Skipped, limits, slots, &self.permit).await?;
-        if self.is_strict {
-            self.reject_unless_all_valid(&mut request)?;
+        let hashing = if producer.is_some() { Hashing::Needed } else { Hashing::Skipped };
+        let (mut request, body_hash) = self.intake.read(source.clone(), hashing, limits, slots, &self.permit).await?;
+        if self.is_strict && self.reject_unless_all_valid(&mut request)? {
+            assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
+            producer = None;
         }
         self.authorize(&request).await?;
+        let identified = producer.map(|(producer, sequence)| Identified {
+            source,
+            identity: Identity { producer, sequence, body_hash, limits },
+        });
+        Ok(Checked { delivery: self, request, identified })
+    }
 
+    async fn deliver_anonymous(&self, request: Request) -> Result<Receipt, Error> {
         let events_total = request.event_count();
         let receipt = self.send_parts(request, None, Receipt::default()).await?;
         receipt.assert_accounts_for(events_total);
@@ -78,17 +121,9 @@ impl Delivery<'_> {
     }
 
     /// Delivers a request with an identity: first to the home partition, then to the others.
-    pub(super) async fn deliver_identified(
-        &self,
-        source: Arc<dyn Source>,
-        limits: TimeLimits,
-        producer: (ProducerId, Sequence),
-    ) -> Result<Receipt, Error> {
-        let decision = match self.send_to_home(source, limits, producer).await? {
-            ControlFlow::Continue(decision) => decision,
-            ControlFlow::Break(rejections) => return Ok(Receipt { rejections, ..Receipt::default() }),
-        };
-        let HomeDecision { home, identity, receipt, remaining, events_total } = decision;
+    async fn deliver_identified(&self, request: Request, identified: Identified) -> Result<Receipt, Error> {
+        let HomeDecision { home, identity, receipt, remaining, events_total } =
+            self.send_to_home(request, identified).await?;
         assert!(
             remaining.partitions.iter().all(|part| part.partition != home),
             "the home partition {home:?} must have decided on its part before the other parts are sent"
@@ -98,30 +133,16 @@ impl Delivery<'_> {
         Ok(receipt)
     }
 
-    /// Parses a request, sends the home partition its part, and waits for the decision on the sequence.
-    ///
-    /// Returns `Break` for a strict request with invalid lines. No partition sees such a request, so the client can reuse its sequence for
-    /// the fixed body.
-    async fn send_to_home(
-        &self,
-        source: Arc<dyn Source>,
-        limits: TimeLimits,
-        (producer, sequence): (ProducerId, Sequence),
-    ) -> Result<ControlFlow<Rejections, HomeDecision>, Error> {
+    /// Sends the home partition its part, and waits for the decision on the sequence.
+    async fn send_to_home(&self, mut request: Request, identified: Identified) -> Result<HomeDecision, Error> {
+        let Identified { source, mut identity } = identified;
+        let Identity { limits, body_hash, .. } = identity;
         let slots = self.intake.shared.append.slots();
-        let home = slots[usize::from(producer.slot())];
+        let home = slots[usize::from(identity.producer.slot())];
         let expiry = self.intake.shared.append.expiry();
 
-        let (mut request, body_hash) =
-            self.intake.read(source.clone(), Hashing::Needed, limits, slots.clone(), &self.permit).await?;
-        if self.is_strict && self.reject_unless_all_valid(&mut request)? {
-            assert!(request.partitions.is_empty(), "a rejected strict request must not keep any part");
-            return Ok(ControlFlow::Break(request.rejections));
-        }
-        self.authorize(&request).await?;
-
         let stored_limits = limits_to_store(&request, limits, expiry.as_deref());
-        let mut identity = Identity { producer, sequence, body_hash, limits: stored_limits };
+        identity.limits = stored_limits;
         let mut events_total = request.event_count();
         let home_part = request.take(home);
         let mut home_events = home_part.events;
@@ -155,7 +176,7 @@ impl Delivery<'_> {
         if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
             announce_to_all_partitions(&mut request, &slots, home);
         }
-        Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
+        Ok(HomeDecision { home, identity, receipt, remaining: request, events_total })
     }
 
     /// Sends all parts of `request` concurrently, and adds their outcomes to `receipt`.

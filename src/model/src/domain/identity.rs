@@ -7,9 +7,10 @@ use std::sync::Arc;
 /// Longest producer id in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 
-/// No client can use this producer ID: a valid header value does not start with a space, and the producers of erase requests start with
-/// exactly one.
+// The IDs that `ProducerId::is_reserved` keeps from clients.
 const BODIES: &str = "  bodies";
+const KAFKA_PREFIX: &str = "   k";
+pub(crate) const SOURCE_PREFIX: &str = "  source ";
 
 /// A producer's name for itself: 1 to [`PRODUCER_ID_BYTES_MAX`] bytes of UTF-8 without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -33,6 +34,26 @@ impl ProducerId {
         self.0 == BODIES
     }
 
+    /// The producer of a Kafka client's batches for one topic partition. Its sequences are [`KafkaSequence`]s. Needs feature level 6.
+    pub fn of_kafka(id: i64, epoch: i16, topic_hash: u64, partition: i32) -> ProducerId {
+        ProducerId(format!("{KAFKA_PREFIX}{id:x}.{epoch:x}.{topic_hash:x}.{partition:x}"))
+    }
+
+    /// Whether this is a [`ProducerId::of_kafka`].
+    pub fn is_of_kafka(&self) -> bool {
+        self.0.starts_with(KAFKA_PREFIX)
+    }
+
+    /// Whether this is the producer of a [`SourceRange`](crate::format::SourceRange).
+    pub fn is_of_source(&self) -> bool {
+        self.0.starts_with(SOURCE_PREFIX)
+    }
+
+    /// Whether replicas have special rules for this ID, so that a client must not choose it. All of these start with spaces.
+    pub fn is_reserved(&self) -> bool {
+        self.is_of_bodies() || self.is_of_kafka() || self.is_of_source()
+    }
+
     /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -47,6 +68,40 @@ impl ProducerId {
 /// The number that a producer gives a request. Any order, but each number for one request only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Sequence(pub u64);
+
+/// What the [`Sequence`] of a Kafka batch consists of.
+///
+/// A *run* is a series of batches with consecutive sequences that a client has sent on one connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KafkaSequence {
+    /// Kafka's sequence of the batch's first record, which identifies the batch. It is in the low 32 bits.
+    pub first: u32,
+    /// The number of records that precede the batch in its run. It can differ between attempts.
+    pub run: u32,
+}
+
+impl KafkaSequence {
+    /// Kafka's sequences wrap to 0 here.
+    pub const END: u64 = 1 << 31;
+
+    /// Returns the sequence of the next batch in the run, if this one has so many records.
+    pub fn after(self, records: u32) -> KafkaSequence {
+        let first = (u64::from(self.first) + u64::from(records)) % KafkaSequence::END;
+        KafkaSequence { first: first as u32, run: self.run.saturating_add(records) }
+    }
+}
+
+impl From<KafkaSequence> for Sequence {
+    fn from(sequence: KafkaSequence) -> Sequence {
+        Sequence(u64::from(sequence.run) << 32 | u64::from(sequence.first))
+    }
+}
+
+impl From<Sequence> for KafkaSequence {
+    fn from(sequence: Sequence) -> KafkaSequence {
+        KafkaSequence { first: sequence.0 as u32, run: (sequence.0 >> 32) as u32 }
+    }
+}
 
 /// What identifies a request, so that a retry of it is recognised.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

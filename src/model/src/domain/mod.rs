@@ -29,7 +29,10 @@ pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year
 pub use distribution::Estimate;
 pub use erasure::{Erased, Selection};
 pub use event::{Details, Event, Weight};
-pub use identity::{Acceptance, DedupResult, DedupResults, Identity, PRODUCER_ID_BYTES_MAX, ProducerId, Sequence};
+pub(crate) use identity::SOURCE_PREFIX;
+pub use identity::{
+    Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, Sequence,
+};
 pub use minute::{MINUTES, MS_PER_MINUTE, Minute, MinuteRetention, Resolution};
 pub use outcome::{Outcome, OutcomeKind, STATUS_MAX};
 pub use quantile::Quantile;

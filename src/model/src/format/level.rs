@@ -13,7 +13,11 @@ pub const LEVEL_BODY_IDENTITIES: u16 = 4;
 /// version 4 of a partition's state, scans of series, and the settings for minutes.
 pub const LEVEL_BREAKDOWNS: u16 = 5;
 
+/// [Kafka producers](crate::domain::ProducerId::of_kafka) and sources: their definitions in the metadata, their
+/// [ranges of offsets](super::SourceRange) in events entries, and the requests for their offsets and progress.
+pub const LEVEL_KAFKA: u16 = 6;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_BREAKDOWNS;
+pub const FEATURE_LEVEL: u16 = LEVEL_KAFKA;

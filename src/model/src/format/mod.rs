@@ -17,6 +17,7 @@ mod reads;
 mod rollup;
 mod scan;
 mod series;
+mod source;
 mod stored_at;
 mod token;
 
@@ -29,7 +30,7 @@ pub use checkpoint::{
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
-pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS};
+pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,
@@ -39,6 +40,9 @@ pub use scan::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
 pub use series::{
     AppFilter, Collector, Cursor, OpenSeries, RouteFilter, SeriesPage, SeriesRollups, SeriesSelection, Spans,
     StoredSeries, add_to,
+};
+pub use source::{
+    Brokers, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode, SourceRange, TopicOffsets,
 };
 pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

@@ -8,7 +8,7 @@ use cluster::{Cluster, KeySource, PROTECTION_LEVEL, Secret, SecretHash};
 use hourmark_auth::account::{Account, InProgress};
 use hourmark_auth::key::Right;
 use hourmark_auth::keyring::{Keyring, Table};
-use hourmark_metrics::{AccessMetrics, Resource};
+use hourmark_metrics::{AccessMetrics, Overload, Resource};
 use hourmark_model::domain::EventTime;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -30,6 +30,7 @@ struct Shared {
     cluster: OnceLock<Cluster>,
     requests_per_key_max: AtomicU64,
     metrics: AccessMetrics,
+    overload: Overload,
 }
 
 impl KeyGate {
@@ -41,6 +42,17 @@ impl KeyGate {
         refuses_plain: bool,
         metrics: AccessMetrics,
     ) -> KeyGate {
+        KeyGate::with_overload(environment, admin_key, refuses_plain, metrics, Overload::default())
+    }
+
+    /// Like [`KeyGate::new`], and reports to `overload` when a key has too many requests in progress.
+    pub fn with_overload(
+        environment: &Environment,
+        admin_key: Option<&Secret>,
+        refuses_plain: bool,
+        metrics: AccessMetrics,
+        overload: Overload,
+    ) -> KeyGate {
         let keyring = Keyring::new(admin_key, &environment.tasks);
         let environment = environment.clone();
         KeyGate(Arc::new(Shared {
@@ -50,6 +62,7 @@ impl KeyGate {
             cluster: OnceLock::new(),
             requests_per_key_max: AtomicU64::new(u64::MAX),
             metrics,
+            overload,
         }))
     }
 
@@ -140,7 +153,7 @@ impl KeyGate {
     /// Counts a request of this key until the result is dropped.
     pub(super) fn begin_request(&self, account: &Arc<Account>) -> Result<InProgress, Problem> {
         account.begin_request(self.0.requests_per_key_max.load(Ordering::Relaxed)).map_err(|denied| {
-            self.0.metrics.overload.report(Resource::Requests, Some(&account.name));
+            self.0.overload.report(Resource::Requests, Some(&account.name));
             denied.into()
         })
     }

@@ -10,6 +10,7 @@
 mod audit;
 mod caller;
 mod gate;
+mod kafka;
 mod keys;
 mod middleware;
 mod rules;

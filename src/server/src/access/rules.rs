@@ -34,9 +34,10 @@ impl Requirement {
             }
             (&Method::GET | &Method::HEAD, "/healthz") => Requirement::Nothing,
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Requirement::AnyKey,
-            (&Method::GET | &Method::HEAD, "/metrics" | "/v1/cluster" | "/v1/digest" | "/v1/settings") => {
-                Requirement::ForAllApps(Right::Read)
-            }
+            (
+                &Method::GET | &Method::HEAD,
+                "/metrics" | "/v1/cluster" | "/v1/cluster/sources" | "/v1/digest" | "/v1/settings",
+            ) => Requirement::ForAllApps(Right::Read),
             (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Right::Admin),
             (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Right::Admin),
             _ => Requirement::ForAllApps(Right::Admin),
@@ -58,4 +59,25 @@ impl Requirement {
 /// Whether a request belongs in the audit.
 pub fn changes_something(method: &Method, need: Requirement) -> bool {
     !method.is_safe() && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_admin_manages_sources_and_each_change_is_audited() {
+        assert_eq!(Requirement::of(&Method::GET, "/v1/cluster/sources"), Requirement::ForAllApps(Right::Read));
+        for (method, path) in [
+            (Method::GET, "/v1/sources"),
+            (Method::PUT, "/v1/sources/shop"),
+            (Method::DELETE, "/v1/sources/shop"),
+            (Method::POST, "/v1/sources/shop/pause"),
+            (Method::POST, "/v1/sources/shop/resume"),
+        ] {
+            let need = Requirement::of(&method, path);
+            assert_eq!(need, Requirement::ForAllApps(Right::Admin), "{method} {path}");
+            assert_eq!(changes_something(&method, need), method != Method::GET, "{method} {path}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{NodeId, PartitionId};
 use hourmark_api::{Digest, QuarantinedEntry, SecurityResponse, SettingsResponse};
-use hourmark_metrics::{Gauges, MinuteGauges};
+use hourmark_metrics::{Gauges, HealthGauges, MinuteGauges};
 use std::collections::BTreeMap;
 
 /// The source of the answers. `src/node` implements it, so that this module needs no other one.
@@ -56,6 +56,11 @@ pub trait Source: Send + Sync + 'static {
 
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Gauges;
+
+    /// Returns [`Source::figures`] together with the health gauges, so that a scrape measures the disk only once.
+    async fn gauges(&self) -> (Gauges, HealthGauges) {
+        (self.figures().await, HealthGauges::default())
+    }
 
     /// Returns the stored minutes of this node's replicas, by partition.
     fn stored_minutes(&self) -> BTreeMap<u16, MinuteGauges> {

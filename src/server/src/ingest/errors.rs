@@ -5,9 +5,10 @@ use axum::http::StatusCode;
 use hourmark_auth::RequestQuota;
 use hourmark_ingest::AppendError;
 use hourmark_ingest::DecompressError;
+use hourmark_ingest::Intake;
 use hourmark_ingest::Overloaded;
 use hourmark_ingest::intake::Error;
-use hourmark_metrics::{IngestMetrics, Resource};
+use hourmark_metrics::Resource;
 use std::time::Duration;
 
 /// The code of a request that exceeds the node's budget for events in flight.
@@ -27,11 +28,12 @@ const RETRY_AFTER_CLOCK: Duration = Duration::from_secs(10);
 const RETRY_AFTER_PRODUCERS: Duration = Duration::from_secs(60);
 
 /// Counts a request in the metrics, with its error if it has failed.
-pub fn count_request(metrics: &IngestMetrics, key: &RequestQuota, problem: Option<&Problem>) {
+pub fn count_request(intake: &Intake, key: &RequestQuota, problem: Option<&Problem>) {
+    let metrics = intake.metrics();
     metrics.requests.inc();
     let Some(problem) = problem else { return };
     if problem.code == OVERLOADED {
-        metrics.overload.report(Resource::WriteMemory, key.key_name());
+        intake.overload().report(Resource::WriteMemory, key.key_name());
     }
     if matches!(problem.status, 429 | 503) {
         metrics.refused.inc();
@@ -59,7 +61,17 @@ pub fn overloaded(error: Overloaded) -> Problem {
     Problem::new(StatusCode::TOO_MANY_REQUESTS, OVERLOADED, detail).retry_after(RETRY_AFTER)
 }
 
-/// The error response for an error of [`Intake::submit`](hourmark_ingest::Intake::submit).
+/// The error response for an error of [`Intake::identify_by_body`].
+pub fn deduplication(error: Error) -> Problem {
+    if !matches!(error, Error::Unsupported(_)) {
+        return rejection(error);
+    }
+    let detail = "deduplicate=true requires feature level 4, and nothing was stored: run `hourmark status` to find the \
+                  nodes that need an upgrade";
+    Problem::unavailable(detail, RETRY_AFTER)
+}
+
+/// The error response for an error of [`Intake::submit`].
 pub fn rejection(error: Error) -> Problem {
     let conflict = |code, advice: &str| Problem::new(StatusCode::CONFLICT, code, format!("{error}: {advice}"));
     match &error {
@@ -93,10 +105,6 @@ pub fn rejection(error: Error) -> Problem {
             let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}");
             Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_producers", detail).retry_after(RETRY_AFTER_PRODUCERS)
         }
-        Error::CannotDeduplicate => Problem::unavailable(
-            format!("{error}: run `hourmark status` to find the nodes that need an upgrade"),
-            RETRY_AFTER,
-        ),
         Error::Append(AppendError::DiskFull) => {
             let detail = format!("{error}: some events may have been counted; {RETRY_IS_SAFE}. Queries still work");
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "disk_full", detail).retry_after(RETRY_AFTER_DISK)

@@ -80,7 +80,7 @@ fn producer(headers: &HeaderMap) -> Result<Option<(ProducerId, Sequence)>, Probl
     let producer = ProducerId::new(producer)
         .ok_or_else(|| bad(&PRODUCER, "must have 1 to 256 bytes, without control characters"))?;
     // HTTP/2 does not strip spaces from header values.
-    if producer.is_of_bodies() {
+    if producer.is_reserved() {
         return Err(bad(&PRODUCER, "must not start with spaces"));
     }
     let is_number = sequence.bytes().all(|byte| byte.is_ascii_digit());

@@ -122,7 +122,7 @@ fn post_events(State(intake): State<Intake>, request: Request) -> impl Future<Ou
             Ok((parameters, headers)) => accept(&intake, allowance, parameters, headers, body).await,
             Err(problem) => Err(problem),
         };
-        errors::count_request(intake.metrics(), &key, outcome.as_ref().err());
+        errors::count_request(&intake, &key, outcome.as_ref().err());
         match outcome {
             Ok((receipt, translation)) => response::of_receipt(&intake, receipt, translation, errors_max),
             Err(problem) => response::of_problem(problem, &key, errors_max),
@@ -144,7 +144,7 @@ async fn accept(
     if let Some(query) = deduplicate.filter(|_| producer.is_none()) {
         let identity;
         (sent, permit, identity) =
-            Box::pin(intake.identify_by_body(sent, &query, permit)).await.map_err(errors::rejection)?;
+            Box::pin(intake.identify_by_body(sent, &query, permit)).await.map_err(errors::deduplication)?;
         producer = Some(identity);
     }
     intake.detect_and_submit(sent, options, weight_field, producer, permit).await.map_err(errors::rejection)

@@ -84,7 +84,7 @@ async fn export_traces(
 ) -> Result<Response, Problem> {
     let transport = transport(&request)?;
     let outcome = accept(&receiver, transport, request).await;
-    errors::count_request(receiver.intake.metrics(), &key, outcome.as_ref().err());
+    errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
     let Exported { response, ignored } = outcome?;
     receiver.metrics.spans_ignored.inc_by(ignored);
     Ok(transport.success(&response))
@@ -169,8 +169,8 @@ fn grpc_compression(headers: &HeaderMap) -> Result<Compression, Problem> {
 
 /// Like [`errors::rejection`], except that an exporter needs no headers to retry, and should keep its spans during an upgrade.
 fn rejection(error: Error) -> Problem {
-    // The decoder reports nothing as unsupported, so that error is about weights.
-    if !matches!(error, Error::Unsupported(_) | Error::CannotDeduplicate) {
+    // The decoder reports nothing as unsupported, so that error is about weights or deduplication.
+    if !matches!(error, Error::Unsupported(_)) {
         let problem = errors::rejection(error);
         let detail = problem.detail.replace(errors::RETRY_IS_SAFE, "it is safe to send the same body again");
         return Problem { detail: detail.into(), ..problem };

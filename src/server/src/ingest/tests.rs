@@ -14,7 +14,7 @@ use futures::{StreamExt, stream};
 use hourmark_ingest::POOLED_BYTES_MIN;
 use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, PARTITIONS, environment};
-use hourmark_metrics::{IngestMetrics, Metrics};
+use hourmark_metrics::{IngestMetrics, Metrics, Overload};
 use serde_json::json;
 use std::io::Write;
 use std::sync::Arc;
@@ -29,6 +29,7 @@ struct Site {
     log: Arc<FakeLog>,
     router: Routes,
     metrics: IngestMetrics,
+    overload: Overload,
 }
 
 impl Site {
@@ -44,7 +45,8 @@ impl Site {
         let log = Arc::new(FakeLog::default());
         let metrics = Metrics::new().ingest;
         let intake = Intake::new(&environment(), log.clone(), settings, metrics.clone());
-        Site { log, router: router(endpoints(intake)), metrics }
+        let overload = intake.overload().clone();
+        Site { log, router: router(endpoints(intake)), metrics, overload }
     }
 
     async fn post(&self, headers: &[(&str, &str)], body: impl Into<Body>) -> Seen {

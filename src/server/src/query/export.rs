@@ -153,7 +153,7 @@ async fn export(
             return Err(Problem::new(StatusCode::BAD_REQUEST, "http_version", why));
         }
         let Some(place) = places.try_reserve(key, 1) else {
-            query.metrics().overload.report(Resource::Exports, key);
+            query.overload().report(Resource::Exports, key);
             let why = "too many exports are running on this node: retry later, or use another node";
             return Err(to_problem(&Error::Unavailable(why.to_owned())));
         };

@@ -16,16 +16,20 @@
 //! - Each edge's newest [`EDGE_SPAN`] numbers are remembered, at least as many as it may have unanswered. When the table of edges
 //!   is full, those that were silent for [`EDGE_IDLE_HOURS`] hours are forgotten.
 //! - Requests that are identified by their body have rules of their own, see `bodies.rs`.
+//! - Of a Kafka producer, only a few batches are remembered, see `kafka.rs`.
+//! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
 //! The limits are constants, because replicas with different limits would give different verdicts.
 
 mod bodies;
+mod kafka;
 pub mod sequence_windows;
+mod sources;
 
-use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, MS_PER_HOUR, TimeLimits};
+use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, TimeLimits};
 use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
-use hourmark_model::format::{Envelope, Error, PARTS_MAX};
-use sequence_windows::{SequenceWindows, Slot};
+use hourmark_model::format::{Envelope, Error, PARTS_MAX, SourceId, SourceRange, TopicOffsets};
+use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 
 /// Sequences that are remembered of each producer.
 pub const SEQUENCES_MIN: u64 = 4096;
@@ -202,6 +206,11 @@ impl Identities {
         self.producers.digest() ^ self.edges.digest()
     }
 
+    /// Returns the next offset of each topic partition of which a source has committed a range.
+    pub fn source_offsets(&self, source: SourceId) -> TopicOffsets {
+        sources::offsets(&self.producers, source)
+    }
+
     /// Decides about the entry at `offset` and remembers it.
     pub fn decide(&mut self, offset: u64, envelope: &Envelope) -> Decision {
         self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
@@ -221,7 +230,12 @@ impl Identities {
         // The entry is new: each part is decided by its producer's window.
         let verdicts = envelope.identities.iter().map(|identity| match identity {
             Some(identity) if identity.producer.is_of_bodies() => self.judge_by_body(offset, identity),
-            Some(identity) => self.judge(offset, identity),
+            Some(identity) => match SourceRange::offsets_of(identity) {
+                Some(range) => {
+                    sources::judge(&mut self.producers, identity.producer.as_str().as_bytes(), range, offset)
+                }
+                None => self.judge(offset, identity),
+            },
             None => DedupResult::Accepted,
         });
         let verdicts = DedupResults { offset, parts: verdicts.collect() };
@@ -251,7 +265,18 @@ impl Identities {
         if identity.producer.is_of_bodies() {
             return bodies::find(&self.producers, identity.sequence.0, self.hour());
         }
-        self.producers.window(identity.producer.as_str().as_bytes())?.get(identity.sequence.0)
+        let window = self.producers.window(identity.producer.as_str().as_bytes())?;
+        let sequence = self.sequence(identity);
+        window.get(sequence).filter(|_| !is_forgotten(window, identity, sequence))
+    }
+
+    /// The sequence under which a request is remembered. That of a Kafka producer is extended to 64 bits, so that it never wraps.
+    fn sequence(&self, identity: &Identity) -> u64 {
+        if !identity.producer.is_of_kafka() {
+            return identity.sequence.0;
+        }
+        let window = self.producers.window(identity.producer.as_str().as_bytes());
+        kafka::position(window, identity.sequence.into(), self.hour())
     }
 
     /// Adds a new edge; false if the table is full and no edge may be forgotten.
@@ -270,23 +295,27 @@ impl Identities {
     /// The verdict on a part with an identity, which is remembered if it is accepted.
     fn judge(&mut self, offset: u64, identity: &Identity) -> DedupResult {
         let producer = identity.producer.as_str().as_bytes();
-        let (sequence, hour) = (identity.sequence.0, self.hour());
+        let (sequence, hour) = (self.sequence(identity), self.hour());
         let Some(window) = self.producers.window(producer) else {
             if !self.has_room() {
                 return DedupResult::TableFull;
             }
             self.producers.admit(producer, hour);
-            self.remember(offset, identity);
+            self.remember(offset, identity, sequence);
             return DedupResult::Accepted;
         };
-        if sequence < window.floor() {
+        if is_forgotten(window, identity, sequence) {
             return DedupResult::Expired;
         }
         let known = window.get(sequence).cloned();
         self.producers.see(producer, hour);
         match known {
+            Some(_) if cluster_base::planted::has("counts-kafka-retries") && identity.producer.is_of_kafka() => {
+                DedupResult::Accepted
+            }
             Some(first) if first.body_hash == identity.body_hash => first.repeat(),
             Some(_) => DedupResult::Reused,
+            None if identity.producer.is_of_kafka() => self.accept_batch(offset, identity, sequence),
             None => self.accept_known(offset, identity),
         }
     }
@@ -316,16 +345,24 @@ impl Identities {
         if lowest.is_none() && !self.has_room() && self.weight() >= 2 * self.limits.remembered_max {
             return DedupResult::TableFull;
         }
-        self.remember(offset, identity);
+        self.remember(offset, identity, identity.sequence.0);
         if let Some(lowest) = lowest {
             self.producers.raise_floor(producer, lowest.saturating_add(1), offset);
         }
         DedupResult::Accepted
     }
 
-    fn remember(&mut self, offset: u64, identity: &Identity) {
+    /// Accepts a new batch of a known Kafka producer. Its window is so small that it needs no room of its own.
+    fn accept_batch(&mut self, offset: u64, identity: &Identity, position: u64) -> DedupResult {
+        self.remember(offset, identity, position);
+        let run = KafkaSequence::from(identity.sequence).run;
+        kafka::forget(&mut self.producers, identity.producer.as_str().as_bytes(), position, run, offset);
+        DedupResult::Accepted
+    }
+
+    fn remember(&mut self, offset: u64, identity: &Identity, sequence: u64) {
         let first = ProducerSlot { body_hash: identity.body_hash, offset, limits: identity.limits };
-        self.producers.insert(identity.producer.as_str().as_bytes(), identity.sequence.0, first, offset);
+        self.producers.insert(identity.producer.as_str().as_bytes(), sequence, first, offset);
     }
 
     /// Whether the table has room for another producer. Forgets producers that were silent for long if needed.
@@ -350,6 +387,11 @@ impl Identities {
     }
 }
 
+/// Whether it is no longer known if a request has counted.
+fn is_forgotten(window: &SequenceWindow<ProducerSlot>, identity: &Identity, sequence: u64) -> bool {
+    if identity.producer.is_of_kafka() { kafka::is_forgotten(window, sequence) } else { sequence < window.floor() }
+}
+
 impl Slot for ProducerSlot {
     const CHUNK_SEQUENCES: u64 = 256;
     const SALT: u8 = b'p';
@@ -364,6 +406,8 @@ impl Slot for ProducerSlot {
         Ok(ProducerSlot { body_hash: reader.u64()?, offset: reader.varint()?, limits: take_limits(reader)? })
     }
 }
+
+const _: () = assert!(REMEMBERED_MAX / (PRODUCER_WEIGHT + kafka::SLOTS_MAX) > 50_000, "Kafka producers that fit");
 
 // A run of equal outcomes is counted in a `u16`.
 const _: () = assert!(PARTS_MAX <= u16::MAX as usize);

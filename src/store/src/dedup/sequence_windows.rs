@@ -155,10 +155,16 @@ impl<T: Slot> SequenceWindow<T> {
         Some(&chunk.slots[place].1)
     }
 
+    /// The remembered sequences, lowest first.
+    pub fn slots(&self) -> impl DoubleEndedIterator<Item = (u64, &T)> {
+        self.chunks.iter().flat_map(|(number, chunk)| {
+            chunk.slots.iter().map(|(place, slot)| (sequence_of::<T>(*number, *place), slot))
+        })
+    }
+
     /// The lowest remembered sequence.
     pub fn lowest(&self) -> Option<u64> {
-        let (number, chunk) = self.chunks.first_key_value()?;
-        chunk.slots.first().map(|(place, _)| sequence_of::<T>(*number, *place))
+        self.slots().next().map(|(sequence, _)| sequence)
     }
 }
 
@@ -270,6 +276,24 @@ impl<T: Slot> SequenceWindows<T> {
             Ok(_) => panic!("sequence {sequence} is remembered already"),
             Err(at) => chunk.slots.insert(at, (place, slot)),
         }
+        self.mark(&owner, Some(number));
+    }
+
+    /// Forgets one sequence, because of the entry at `offset`. It must be remembered (asserted).
+    pub fn remove(&mut self, owner: &[u8], sequence: u64, offset: u64) {
+        let (owner, _) = self.entry(owner);
+        let number = sequence / T::CHUNK_SEQUENCES;
+        let window = Arc::make_mut(self.owners.get_mut(&owner).expect("it was just there"));
+        let chunk = Arc::make_mut(window.chunks.get_mut(&number).expect("the sequence is remembered"));
+        let at = chunk.slots.binary_search_by_key(&place_of::<T>(sequence), |slot| slot.0);
+        let (_, slot) = chunk.slots.remove(at.expect("the sequence is remembered"));
+        chunk.touched = offset;
+        if chunk.slots.is_empty() {
+            window.chunks.remove(&number);
+        }
+        window.count -= 1;
+        self.remembered -= 1;
+        self.digest ^= slot_hash(&owner, sequence, &slot);
         self.mark(&owner, Some(number));
     }
 

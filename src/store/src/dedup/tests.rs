@@ -291,3 +291,105 @@ fn a_flood_of_bodies_is_accepted_in_bounded_memory() {
     assert_eq!(log.identities.producers.remembered(), 3 * generation);
     assert_eq!(log.send_body(generation), repeat(generation / 512 + 1));
 }
+
+fn commit(log: &mut Log, source: u64, topic_partition: i32, offsets: std::ops::Range<u64>) -> DedupResult {
+    let identity = SourceRange { source: SourceId(source), topic_partition, offsets }.identity();
+    let sequence = log.offset;
+    log.entry(7, sequence, vec![Some(identity)]).verdicts().parts[0]
+}
+
+#[test]
+fn a_source_range_counts_only_if_it_continues_at_the_stored_offset() {
+    let mut log = Log::new();
+    assert_eq!(commit(&mut log, 1, 0, 100..110), Accepted, "the first range may start anywhere");
+    for (start, end) in [(100, 110), (100, 120), (105, 120), (111, 120), (110, 110), (110, 90)] {
+        assert_eq!(commit(&mut log, 1, 0, start..end), Expired, "{start}..{end}");
+    }
+    assert_eq!(commit(&mut log, 1, 0, 110..120), Accepted);
+    assert_eq!(commit(&mut log, 1, 10, 0..3), Accepted, "another topic partition");
+    assert_eq!(commit(&mut log, 2, 0, 0..4), Accepted, "another source");
+    assert_eq!(log.identities.source_offsets(SourceId(1)), TopicOffsets::from([(0, 120), (10, 3)]));
+    assert!(log.identities.source_offsets(SourceId(0)).is_empty());
+}
+
+#[test]
+fn source_offsets_are_neither_forgotten_nor_rejected_when_the_table_is_full() {
+    let mut log = Log::new();
+    assert_eq!(commit(&mut log, 1, 0, 0..10), Accepted);
+    for producer in 0..20 {
+        log.now_ms += 100 * HOUR_MS;
+        assert_eq!(log.send(&format!("idle-{producer}"), 1, 1), Accepted);
+    }
+    assert!((0..20).any(|producer| log.send(&format!("busy-{producer}"), 1, 1) == TableFull));
+    assert_eq!(commit(&mut log, 1, 0, 0..10), Expired);
+    assert_eq!(commit(&mut log, 1, 1, 0..10), Accepted);
+}
+
+impl Log {
+    /// Sends a Kafka batch of `records` records, whose body follows from its first sequence, and advances its run.
+    fn produce(&mut self, next: &mut KafkaSequence, records: u32) -> DedupResult {
+        let sent = std::mem::replace(next, next.after(records));
+        self.send(ProducerId::of_kafka(1, 0, 2, 3).as_str(), Sequence::from(sent).0, sent.first.into())
+    }
+}
+
+fn run_from(first: u32) -> KafkaSequence {
+    KafkaSequence { first, run: 0 }
+}
+
+#[test]
+fn a_kafka_producer_keeps_eight_batches_across_the_wrap() {
+    let mut log = Log::new();
+    let last = (1 << 31) - 10;
+    let mut run = run_from(last);
+    assert_eq!(log.produce(&mut run, 10), Accepted);
+    assert_eq!(log.produce(&mut run, 10), Accepted, "after the wrap");
+    assert_eq!(log.produce(&mut run_from(last), 10), repeat(1));
+    assert_eq!(log.produce(&mut run_from(0), 10), repeat(2));
+    for _ in 1..kafka::RUN_BATCHES {
+        assert_eq!(log.produce(&mut run, 10), Accepted);
+    }
+    assert_eq!(log.produce(&mut run_from(last), 10), Expired);
+    assert_eq!(log.produce(&mut run_from(0), 10), repeat(2));
+    assert_eq!(log.identities.producers.remembered(), kafka::RUN_BATCHES as u64 + 1, "and a marker");
+
+    // The producer's events go to other partitions for days, until its sequence has almost wrapped again.
+    log.now_ms += 48 * HOUR_MS;
+    assert_eq!(log.produce(&mut run_from((1 << 31) - (1 << 22)), 10), Accepted);
+}
+
+/// A node hangs with five batches, of which `arrived` have reached the partition. The client goes on at another node, and retries them
+/// much later. This repeats, so that old runs are forgotten.
+#[test]
+fn the_kafka_batches_of_a_hung_node_count_once_however_far_the_client_runs_ahead() {
+    const RECORDS: u32 = 100_000;
+    let mut log = Log::new();
+    let mut run = run_from(0);
+    for arrived in 0..32 {
+        let (delayed, hung) = (run, run.first);
+        let has_arrived = |batch: u32| arrived & 1 << batch != 0;
+        for batch in 0..5 {
+            match has_arrived(batch) {
+                true => assert_eq!(log.produce(&mut run, RECORDS), Accepted),
+                false => run = run.after(RECORDS),
+            }
+        }
+        run = run_from(run.first);
+        for _ in 0..1000 {
+            assert_eq!(log.produce(&mut run, RECORDS), Accepted);
+        }
+        let mut retries = run_from(hung);
+        for batch in 0..5 {
+            let result = log.produce(&mut retries, RECORDS);
+            assert_eq!(result == Accepted, !has_arrived(batch), "{arrived}, {batch}: {result:?}");
+            assert!(matches!(result, Accepted | DedupResult::Duplicate { .. }), "{arrived}, {batch}: {result:?}");
+        }
+        run = run_from(run.first);
+        let mut woken = delayed;
+        for _ in 0..20 {
+            assert_ne!(log.produce(&mut woken, RECORDS), Accepted, "a delayed copy");
+            assert_eq!(log.produce(&mut run, RECORDS), Accepted);
+        }
+        assert!(log.identities.producers.remembered() <= kafka::SLOTS_MAX);
+    }
+}

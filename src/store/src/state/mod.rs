@@ -45,7 +45,7 @@ use cluster_base::environment::{Environment, lock};
 use cluster_base::{Durable, LogPosition, Offset, PartitionId};
 use freshness::Freshness;
 use hourmark_model::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
-use hourmark_model::format::{Checkpoint, Consumed, Tally};
+use hourmark_model::format::{Checkpoint, Consumed, SourceId, Tally, TopicOffsets};
 use recent::{Amount, Recent};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -296,6 +296,11 @@ impl PartitionState {
     /// The newest entry applied.
     pub fn applied(&self) -> Option<Offset> {
         self.shared.lock().applied()
+    }
+
+    /// Returns the next offset of each topic partition of which a source has committed a range, as of `applied`.
+    pub fn source_offsets(&self, source: SourceId) -> TopicOffsets {
+        self.shared.lock().identities_at_applied.source_offsets(source)
     }
 
     /// Which parts of the entry at `offset` count; `None` if it is not between `consumed` and `applied`.

@@ -3,7 +3,7 @@
 use cluster::environment::lock;
 use cluster::tls::Pem;
 use futures::future::LocalBoxFuture;
-use hourmark_config::Config;
+use hourmark_config::{Config, NodeConfig};
 use hourmark_store::Engine;
 use simulation::NodeStart;
 use std::io::ErrorKind;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
     let files = start.certificates;
     let file = |name: &str| if lock(&files).is_some() { name.to_owned() } else { String::new() };
-    let config = Config {
+    let mut config = NodeConfig::from(Config {
         cluster_ca: file("ca"),
         cluster_cert: file("certificate"),
         cluster_key: file("key"),
@@ -36,7 +36,9 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
         // Simulated clocks jump, and a node must not refuse events because of that.
         max_future: None,
         ..Config::default()
-    };
+    });
+    config.kafka.address = start.kafka_address;
+    config.kafka.topics = vec!["*".to_owned()];
     let read_file = Arc::new(move |name: &str| {
         let Pem { certificate, key, authority } = lock(&files).clone().ok_or(ErrorKind::NotFound)?;
         Ok(match name {
@@ -48,7 +50,8 @@ pub fn start(start: NodeStart) -> LocalBoxFuture<'static, Result<(), String>> {
     });
     Box::pin(async move {
         let ended =
-            hourmark_node::run(config, start.environment, Engine::Journal, read_file, start.shutdown, |_| {}).await;
+            hourmark_node::run_with(config, start.environment, Engine::Journal, read_file, start.shutdown, |_| {})
+                .await;
         ended.map_err(|error| error.to_string())
     })
 }

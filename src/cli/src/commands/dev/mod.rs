@@ -61,6 +61,12 @@ pub struct Arguments {
     /// Let the first node also listen for OpenTelemetry exporters here. A host without a port means ports 4317 and 4318
     #[arg(long, value_name = "HOST[:PORT]")]
     otlp_addr: Vec<String>,
+    /// Let the first node also listen for Kafka producers here
+    #[arg(long, value_name = "HOST:PORT", requires = "kafka_topics")]
+    kafka_addr: Option<String>,
+    /// Comma-separated topics that Kafka producers may send to, or * for any topic
+    #[arg(long, value_name = "TOPIC", requires = "kafka_addr")]
+    kafka_topics: Vec<String>,
     /// Show all log messages, not only warnings
     #[arg(short, long)]
     verbose: bool,
@@ -104,6 +110,8 @@ fn plan(arguments: &Arguments, directory: &Directory, number: u16) -> Plan {
     let mut flags = arguments.node_flags.clone();
     if number == 1 {
         flags.extend(arguments.otlp_addr.iter().map(|address| format!("--otlp-addr={address}")));
+        flags.extend(arguments.kafka_addr.iter().map(|address| format!("--kafka-addr={address}")));
+        flags.extend(arguments.kafka_topics.iter().map(|topics| format!("--kafka-topics={topics}")));
     }
     Plan { is_verbose: arguments.verbose, flags, ..Plan::numbered(number, arguments.base_port, directory) }
 }
@@ -154,5 +162,27 @@ async fn watch(fleet: &mut Fleet, plans: &[Plan], directory: &Directory) -> Outc
         if left == 0 {
             return Err(Failure::new(Exit::Failed, banner::all_stopped(directory)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        arguments: Arguments,
+    }
+
+    #[test]
+    fn only_the_first_node_listens_for_kafka_producers() {
+        assert!(Command::try_parse_from(["dev", "--kafka-addr", "a:1"]).is_err());
+        let Command { arguments } = Command::parse_from(["dev", "--kafka-addr", "a:1", "--kafka-topics", "x,y"]);
+        let directory = Directory::open(None, 2).unwrap();
+        let flags = [1, 2].map(|number| plan(&arguments, &directory, number).flags.join(" "));
+        directory.close();
+        assert_eq!(flags, ["--kafka-addr=a:1 --kafka-topics=x,y", ""]);
     }
 }

@@ -95,6 +95,12 @@ impl Fields {
     ///
     /// `--follow` stores this text and compares it after a restart, so the text for the same flags must not change.
     pub fn flags(&self) -> String {
+        let flags = self.given().into_iter().map(|(flag, value)| format!(" --{flag} {}", quoted(&value)));
+        flags.chain(self.keep_going.then(|| " --keep-going".to_owned())).collect()
+    }
+
+    /// Returns the name and the value of each flag that was given a value.
+    pub fn given(&self) -> Vec<(&'static str, String)> {
         let given = [
             ("app", self.app_field.clone()),
             ("fixed-app", self.fixed_app.clone()),
@@ -111,11 +117,7 @@ impl Fields {
             ("start", self.start.map(|time| time.to_string())),
         ];
         let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
-        let flags = given
-            .into_iter()
-            .chain(excluded)
-            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(&value?))));
-        flags.chain(self.keep_going.then(|| " --keep-going".to_owned())).collect()
+        given.into_iter().chain(excluded).filter_map(|(flag, value)| Some((flag, value?))).collect()
     }
 }
 

@@ -30,8 +30,8 @@ pub fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
 pub fn key(headers: &HeaderMap) -> Result<Option<ProducerId>, Problem> {
     let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
     let key = key.to_str().ok().filter(|key| (1..=200).contains(&key.len()));
-    // No producer of events has such a name, because a header's value cannot begin with a blank.
-    let producer = key.and_then(|key| ProducerId::new(&format!(" {key}")));
+    // No producer of events has such a name, because a valid header value does not start with a space. HTTP/2 does not strip them.
+    let producer = key.and_then(|key| ProducerId::new(&format!(" {key}"))).filter(|producer| !producer.is_reserved());
     producer
         .map(Some)
         .ok_or_else(|| Problem::bad_parameter("Idempotency-Key", "must have 1 to 200 printable ASCII characters"))

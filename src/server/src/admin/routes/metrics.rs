@@ -43,7 +43,9 @@ pub async fn metrics_text(State(admin): State<Admin>, uri: Uri, headers: HeaderM
         Some(Ok(count @ 1..=APPS_MAX)) => admin.source.busiest_apps(&prefix.unwrap_or_default(), count).await,
         Some(_) => return Err(Problem::bad_parameter("apps", format!("must be a whole number from 1 to {APPS_MAX}"))),
     };
-    admin.metrics.board.show(admin.source.figures().await);
+    let (gauges, health) = admin.source.gauges().await;
+    admin.metrics.board.show(gauges);
+    admin.metrics.board.show_health(health);
     admin.metrics.board.show_minutes(admin.source.stored_minutes());
     Ok(metrics_answer(&headers, &admin.metrics, &apps))
 }

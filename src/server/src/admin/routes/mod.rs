@@ -8,6 +8,7 @@ pub mod erase;
 mod metrics;
 mod nodes;
 mod settings;
+pub mod sources;
 pub mod starting;
 mod state;
 

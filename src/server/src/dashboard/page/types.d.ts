@@ -123,6 +123,20 @@ interface ClusterResponse {
   settings: { relative_accuracy: number; replication_factor: number };
   security: { needs_key: boolean; https: boolean; nodes_encrypted: boolean; warnings: string[] };
 }
+interface SourceStatus {
+  name: string;
+  topic: string;
+  state: "starting" | "running" | "retrying" | "paused" | "stopped";
+  node: number | null;
+  lag_records: number | null;
+  accepted: number | null;
+  rejected: number | null;
+  last_rejection: string | null;
+  error: string | null;
+}
+interface SourceStatuses {
+  sources: SourceStatus[];
+}
 interface QuarantineResponse {
   entries: { partition: number; offset: number; events: number; bytes: number; reason: string }[];
 }

@@ -114,6 +114,6 @@ async fn stalled_uploads_of_one_key_leave_memory_for_other_keys() {
         rejected += u64::from((&mut response).now_or_never().is_some_and(|response| response.status() == 429));
         stalled.push(response);
     }
-    assert_eq!((rejected, site.metrics.overload.count(Resource::WriteMemory)), (1, 1));
+    assert_eq!((rejected, site.overload.count(Resource::WriteMemory)), (1, 1));
     assert_eq!(send(&site.router, request("other", GOOD.into())).await.status, 200);
 }

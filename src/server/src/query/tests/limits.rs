@@ -91,7 +91,7 @@ async fn queries_of_one_key_leave_slots_for_other_keys() {
             assert_eq!(ask_as(&router, "other", path).await.status, 200, "{path} beside {greedy}");
         }
         assert_eq!(ask_as(&router, "greedy", "/v1/apps").await.refusal(), (503, "unavailable".to_owned()), "{greedy}");
-        assert_eq!(fake.metrics.query.overload.count(Resource::Queries), 1, "{greedy}");
+        assert_eq!(fake.metrics.overload.count(Resource::Queries), 1, "{greedy}");
     }
 }
 
@@ -106,7 +106,7 @@ async fn slow_exports_of_one_key_leave_room_for_those_of_others() {
     }
     assert_eq!(unread.iter().filter(|response| response.status() == 200).count(), 4);
     assert_eq!(ask_as(&router, "other", "/v1/export").await.status, 200);
-    assert_eq!(fake.metrics.query.overload.count(Resource::Exports), 4);
+    assert_eq!(fake.metrics.overload.count(Resource::Exports), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,9 +120,9 @@ async fn promql_and_other_queries_share_one_memory_budget_of_which_a_key_gets_ha
     let unread = [ask_as(&router, "greedy", page).await, ask_as(&router, "greedy", page).await];
     assert!(unread.iter().all(|seen| seen.status == 200));
     assert_eq!(ask_as(&router, "greedy", promql).await.status, 503);
-    assert_eq!(fake.metrics.query.overload.count(Resource::QueryMemory), 1);
+    assert_eq!(fake.metrics.overload.count(Resource::QueryMemory), 1);
     assert_eq!(ask_as(&router, "other", page).await.status, 200);
     drop(unread);
     assert_eq!(ask_as(&router, "greedy", promql).await.status, 200);
-    assert_eq!(fake.metrics.query.memory_bytes.get(), 0);
+    assert_eq!(fake.metrics.query_memory_bytes.get(), 0);
 }

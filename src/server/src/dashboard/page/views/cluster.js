@@ -1,4 +1,4 @@
-// The view of the cluster: nodes, partitions, lag, disk and quarantine.
+// The view of the cluster: nodes, partitions, sources, lag, disk and quarantine.
 
 import { get, unless } from "../api.js";
 import { h } from "../components/dom.js";
@@ -127,6 +127,40 @@ function partitionsCard({ nodes, partitions }) {
   );
 }
 
+/** @type {Record<SourceStatus["state"], Tone>} */
+const SOURCE_TONES = { starting: "plain", running: "good", retrying: "warn", paused: "plain", stopped: "bad" };
+
+/** @param {SourceStatus} source */
+function sourceWarnings({ name, error, accepted, rejected, last_rejection: code }) {
+  const warnings = error ? [`${name}: ${error}`] : [];
+  if (rejected) {
+    const share = `${whole(rejected)} of ${whole(rejected + (accepted ?? 0))} records`;
+    warnings.push(`${name} has rejected ${share}, most recently with ${code}. Run “hourmark bad-records” to see examples.`);
+  }
+  return warnings;
+}
+
+/** @param {SourceStatus[]} sources @param {ClusterResponse} cluster */
+function sourcesCard(sources, { nodes }) {
+  if (!sources.length) return null;
+  const heads = [head("Source", "name"), head("Topic", "text.wide"), head("State", "text"), head("Node", "text.wide"), head("Lag")];
+  heads.push(head("Accepted", "number.wide"), head("Rejected", "number.wide"));
+  const rows = sources.map(source =>
+    h(
+      "tr",
+      {},
+      h("th.name", { scope: "row" }, source.name),
+      h("td.wide", {}, source.topic),
+      h("td", {}, statusText(SOURCE_TONES[source.state], source.state)),
+      h("td.wide", {}, h("bdi", {}, nodes.find(node => node.id === source.node)?.name ?? "–")),
+      h("td.number", {}, source.lag_records === null ? "–" : whole(source.lag_records)),
+      [source.accepted, source.rejected].map(count => h("td.number.wide", {}, count === null ? "–" : whole(count))),
+    ),
+  );
+  const errors = sources.flatMap(sourceWarnings).map(text => h("p.remark.warn", {}, text));
+  return card("Kafka sources", null, table("Kafka sources", heads, rows), errors);
+}
+
 /** @param {QuarantineResponse | undefined} quarantine absent if the API key may not read it */
 function quarantineCard(quarantine) {
   if (!quarantine) return card("Quarantine", null, h("p.remark", {}, "Viewing quarantined entries requires an admin key for all apps."));
@@ -174,11 +208,12 @@ async function partitionsCsv({ partitions }) {
   return new Blob(["partition,leader,replicas,lag_events,log_bytes\n", ...rows.map(row => `${row.join(",")}\n`)], { type: "text/csv" });
 }
 
-/** @type {View<{status: {cluster?: ClusterResponse}, quarantined: {quarantine?: QuarantineResponse}}>} */
+/** @type {View<{status: {cluster?: ClusterResponse}, quarantined: {quarantine?: QuarantineResponse}, kafka: {statuses?: SourceStatuses}}>} */
 export const clusterView = {
   sources: () => ({
     status: { key: "cluster", load: async signal => ({ cluster: await fetchCluster(signal) }) },
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
+    kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
   }),
 
   heading(_state, { status }) {
@@ -188,7 +223,7 @@ export const clusterView = {
     return pageHeading("Cluster", health && statusText(health.tone, health.text), download);
   },
 
-  content(_state, { status, quarantined }) {
+  content(_state, { status, quarantined, kafka }) {
     if (!status) return null;
     const { cluster } = status;
     if (!cluster) {
@@ -202,6 +237,7 @@ export const clusterView = {
       clusterTiles(cluster),
       nodesCard(cluster),
       partitionsCard(cluster),
+      sourcesCard(kafka?.statuses?.sources ?? [], cluster),
       h("div.halves", {}, quarantined && quarantineCard(quarantined.quarantine), securityCard(cluster)),
     ];
   },

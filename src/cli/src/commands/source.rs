@@ -1,0 +1,267 @@
+//! `hourmark source`: manages the Kafka topics that the cluster reads.
+
+use super::send::Fields;
+use crate::cluster_view::NodeNames;
+use crate::confirm::new_key;
+use crate::connection::{Connection, timeout};
+use crate::failure::{Exit, Failure, Outcome};
+use crate::output::{self, Format, Output, json};
+use crate::process::tell;
+use crate::source_view;
+use clap::ValueHint;
+use hourmark_api::{SaslRequest, SourceChange, SourceRequest, SourceStart, SourceStatus, SourcesResponse};
+use hourmark_auth::check_name;
+use hourmark_client::{Method, encode};
+use hourmark_model::format::SaslMechanism;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Read Kafka topics, counting each record once
+///
+/// A source runs inside the cluster, and moves to another node if its node fails. It reads only committed records, joins
+/// no consumer group, and changes nothing in Kafka. Record values must be JSON. These commands need an admin key.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  # Read a topic from its oldest record
+  hourmark source add shop --kafka kafka-1:9092,kafka-2:9092 --topic requests
+
+  # Read only new records, which have other field names
+  hourmark source add api --kafka kafka-1:9092 --topic api --from latest \\
+    --app service --value duration --unit s
+
+  # Connect with TLS and SCRAM
+  hourmark source add shop --kafka kafka-1:9093 --topic requests --kafka-tls \\
+    --sasl scram-sha-512 --sasl-user hourmark --sasl-password-file password.txt
+
+  # Show the state and the lag of each source
+  hourmark source list")]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    Add(Box<Add>),
+    List(List),
+    /// Pause a source, and keep its offsets
+    Pause(Target),
+    /// Resume a source that is paused or has stopped
+    Resume(Resume),
+    /// Remove a source, and keep its events
+    ///
+    /// A source that you add again counts the same records again. To avoid that, erase its events first, or add it with
+    /// --from latest. To stop reading for a while, pause the source instead.
+    Remove(Target),
+}
+
+#[derive(Debug, clap::Args)]
+struct ConnectionFlags {
+    #[command(flatten)]
+    connection: Connection,
+    /// Maximum time to wait for a response
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = timeout)]
+    timeout: Duration,
+}
+
+/// Start reading a topic
+///
+/// A node connects to the brokers first, so all nodes must be able to reach them. To replace the brokers or the
+/// credentials of a source, add it again with the same topic and fields. It then keeps its offsets.
+///
+/// Fields are not detected. Name each field that differs from the defaults: app_id, timestamp, response_time_ms, route and
+/// status. Records that do not fit are skipped, so check the `rejected` column of `hourmark source list`.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("app_field", |flag| flag.help("Field with the app name. Use a.b for a nested field")),
+    mut_arg("date_order", |flag| flag.help("Order of day and month in dates such as 01/02/2026: dmy or mdy")),
+    mut_arg("decimal", |flag| flag.help("Decimal separator in numbers such as 1,234: point or comma")),
+    mut_arg("log_format", |flag| flag.hide(true)),
+    mut_arg("start", |flag| flag.hide(true)),
+    mut_arg("keep_going", |flag| flag.hide(true))
+)]
+struct Add {
+    /// Name of the source, as shown in lists, metrics and the audit log
+    name: String,
+    /// Comma-separated bootstrap brokers, such as kafka-1:9092,kafka-2:9092
+    #[arg(long, value_name = "BROKERS", required = true, value_delimiter = ',')]
+    kafka: Vec<String>,
+    /// Topic to read
+    #[arg(long, value_name = "TOPIC")]
+    topic: String,
+    /// Where to start: earliest (the oldest record) or latest (only new records)
+    #[arg(long, value_name = "POSITION", default_value = "earliest", value_parser = position)]
+    from: SourceStart,
+    /// Connect to the brokers with TLS
+    #[arg(long, help_heading = "Kafka security")]
+    kafka_tls: bool,
+    /// CA certificate of the brokers. Implies --kafka-tls [default: the CAs of each node's system]
+    #[arg(long, value_name = "FILE", help_heading = "Kafka security", value_hint = ValueHint::FilePath)]
+    kafka_ca: Option<PathBuf>,
+    /// SASL mechanism: plain, scram-sha-256 or scram-sha-512
+    #[arg(
+        long,
+        value_name = "MECHANISM",
+        help_heading = "Kafka security",
+        value_parser = mechanism,
+        requires_all = ["sasl_user", "sasl_password_file"]
+    )]
+    sasl: Option<SaslMechanism>,
+    /// SASL user name
+    #[arg(long, value_name = "NAME", help_heading = "Kafka security", requires = "sasl")]
+    sasl_user: Option<String>,
+    /// File with the SASL password, or /dev/stdin
+    #[arg(long, value_name = "FILE", help_heading = "Kafka security", requires = "sasl", value_hint = ValueHint::FilePath)]
+    sasl_password_file: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ConnectionFlags,
+    #[command(flatten)]
+    fields: Fields,
+}
+
+/// List sources with their state and lag
+///
+/// The lag is the number of offsets that were not read yet at the last fetch. The counts of accepted and rejected
+/// records restart when a source is resumed or moves to another node. JSON output adds the settings of each source and the
+/// offsets of each partition, but no credentials.
+#[derive(Debug, clap::Args)]
+struct List {
+    #[command(flatten)]
+    cluster: ConnectionFlags,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, clap::Args)]
+struct Target {
+    /// Name of the source
+    name: String,
+    #[command(flatten)]
+    cluster: ConnectionFlags,
+}
+
+#[derive(Debug, clap::Args)]
+struct Resume {
+    /// Where Kafka has deleted unread records, continue at the oldest record that it still has
+    #[arg(long)]
+    skip_missing: bool,
+    /// Skip an unreadable batch: continue this partition at this offset, as named by `hourmark source list`
+    #[arg(long, value_name = "PARTITION:OFFSET", conflicts_with = "skip_missing")]
+    skip_to: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Runs the subcommand.
+pub async fn run(arguments: &Arguments) -> Outcome {
+    match &arguments.action {
+        Action::Add(add) => add.run().await,
+        Action::List(list) => list.run().await,
+        Action::Pause(target) => target.change(Method::Post, "/pause", "paused").await,
+        Action::Resume(Resume { skip_missing, skip_to, target }) => {
+            let suffix = match skip_to {
+                Some(position) => format!("/resume?skip_to={}", encode(position)),
+                None => format!("/resume?skip_missing={skip_missing}"),
+            };
+            target.change(Method::Post, &suffix, "resumed").await
+        }
+        Action::Remove(target) => {
+            target.change(Method::Delete, "", "removed").await?;
+            tell(
+                "its events stay; to read the topic again without counting them twice, erase them or use --from latest",
+            );
+            Ok(())
+        }
+    }
+}
+
+impl Add {
+    async fn run(&self) -> Outcome {
+        let path = path_of(&self.name)?;
+        let request = json(&self.request()?);
+        let client = self.cluster.connection.client()?;
+        let change: SourceChange =
+            client.change_once(Method::Put, &path, &request, &new_key(), self.cluster.timeout).await?;
+        let name = &self.name;
+        tell(match change.created {
+            true => format!("added source {name}; run `hourmark source list` to check that it accepts records"),
+            false => format!("source {name} already exists; it keeps its offsets, and now uses these brokers"),
+        });
+        Ok(())
+    }
+
+    fn request(&self) -> Result<SourceRequest, Failure> {
+        let mut sasl = None;
+        if let (Some(mechanism), Some(username), Some(file)) = (self.sasl, &self.sasl_user, &self.sasl_password_file) {
+            let password = read("--sasl-password-file", file)?.trim_end_matches(['\r', '\n']).to_owned();
+            sasl = Some(SaslRequest { mechanism, username: username.clone(), password });
+        }
+        let (exclude, fields): (Vec<_>, Vec<_>) =
+            self.fields.given().into_iter().partition(|(flag, _)| *flag == "exclude");
+        Ok(SourceRequest {
+            brokers: self.kafka.iter().map(|broker| broker.trim().to_owned()).collect(),
+            topic: self.topic.clone(),
+            from: self.from,
+            tls: self.kafka_tls,
+            ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
+            sasl,
+            fields: fields.into_iter().map(|(flag, value)| (flag.replace('-', "_"), value)).collect(),
+            exclude: exclude.into_iter().map(|(_, pattern)| pattern).collect(),
+        })
+    }
+}
+
+impl List {
+    async fn run(&self) -> Outcome {
+        let client = self.cluster.connection.client()?;
+        let all: SourcesResponse = client.ask("/v1/sources", self.cluster.timeout).await?;
+        let statuses: Vec<SourceStatus> = all.sources.iter().map(|source| source.status.clone()).collect();
+        output::print(&match self.output.format() {
+            Format::Table => {
+                let names = NodeNames::fetch(&client).await;
+                source_view::table(&statuses, |node| names.name(node)).fitted(1)
+            }
+            Format::Csv => source_view::table(&statuses, |node| node.to_string()).to_csv(),
+            Format::Json => json(&all),
+        })?;
+        let warnings =
+            statuses.iter().flat_map(|source| [source_view::problem(source), source_view::rejections(source)]);
+        warnings.flatten().for_each(|warning| tell(format_args!("warning: {warning}")));
+        Ok(())
+    }
+}
+
+impl Target {
+    async fn change(&self, method: Method, suffix: &str, done: &str) -> Outcome {
+        let path = format!("{}{suffix}", path_of(&self.name)?);
+        let _: SourceChange = self.cluster.connection.client()?.change(method, &path, self.cluster.timeout).await?;
+        tell(format_args!("{done} source {}", self.name));
+        Ok(())
+    }
+}
+
+fn path_of(name: &str) -> Result<String, Failure> {
+    check_name(name).map_err(|why| Failure::new(Exit::Usage, format!("invalid source name: {why}")))?;
+    Ok(format!("/v1/sources/{name}"))
+}
+
+/// The error leaves the path out, because a user may have passed the password itself.
+fn read(flag: &str, file: &Path) -> Result<String, Failure> {
+    std::fs::read_to_string(file)
+        .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the file of {flag}: {error}")))
+}
+
+fn position(text: &str) -> Result<SourceStart, &'static str> {
+    match text {
+        "earliest" => Ok(SourceStart::Earliest),
+        "latest" => Ok(SourceStart::Latest),
+        _ => Err("expected earliest or latest"),
+    }
+}
+
+fn mechanism(text: &str) -> Result<SaslMechanism, &'static str> {
+    let all = [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512];
+    let found = all.into_iter().find(|mechanism| mechanism.name().eq_ignore_ascii_case(text));
+    found.ok_or("expected plain, scram-sha-256 or scram-sha-512")
+}

@@ -1,0 +1,73 @@
+//! The settings for Kafka producers.
+
+use hourmark_readers::{OptionStyle, Options};
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// The settings whose names contain `kafka_`. An empty text means that the setting is not given.
+#[non_exhaustive]
+#[derive(Debug, Clone, PartialEq)]
+pub struct KafkaConfig {
+    /// `host:port` to listen on.
+    pub address: String,
+    /// `host:port` that producers are told.
+    pub advertised_address: String,
+    /// The topics that producers may send to; `*` stands for all.
+    pub topics: Vec<String>,
+    /// The number of partitions that each topic appears to have.
+    pub partitions: u16,
+    /// The field that has the app.
+    pub app: String,
+    /// The field that has the time.
+    pub time: String,
+    /// The field that has the response time.
+    pub value: String,
+    /// The unit of response times.
+    pub unit: String,
+    /// The zone of times that name none.
+    pub timezone: String,
+    /// The field that has the route.
+    pub route_field: String,
+    /// The field that has the status.
+    pub status_field: String,
+}
+
+impl Default for KafkaConfig {
+    fn default() -> KafkaConfig {
+        KafkaConfig {
+            address: String::new(),
+            advertised_address: String::new(),
+            topics: Vec::new(),
+            partitions: 1,
+            app: String::new(),
+            time: String::new(),
+            value: String::new(),
+            unit: String::new(),
+            timezone: String::new(),
+            route_field: String::new(),
+            status_field: String::new(),
+        }
+    }
+}
+
+impl KafkaConfig {
+    /// Returns the field mapping for the values of records. The error names the invalid setting.
+    pub fn options(&self) -> Result<Options, String> {
+        let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        let mut options = Options::default();
+        options.route = given(&self.route_field);
+        options.status = given(&self.status_field);
+        let mapping = &mut options.mapping;
+        mapping.voice = OptionStyle::Flags;
+        mapping.app = given(&self.app);
+        mapping.time = given(&self.time);
+        mapping.value = given(&self.value);
+        mapping.unit = parse("kafka_unit", &self.unit)?;
+        mapping.timezone = parse("kafka_timezone", &self.timezone)?;
+        Ok(options)
+    }
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Option<T>, String> {
+    (!text.is_empty()).then(|| text.parse::<T>().map_err(|why| format!("{name} = {text:?}: {why}"))).transpose()
+}

@@ -1,0 +1,288 @@
+//! Submits the batches of a `Produce` request, and translates the outcomes to Kafka's error codes.
+
+use super::context::{Context, Pass, Peer};
+use super::runs::{Runs, Turn};
+use super::unsupported::NO_TRANSACTIONS;
+use crate::codec::{ErrorCode, Malformed, ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, Topic};
+use crate::records::{self, RecordBatch};
+use crate::values::{Mapper, Values};
+use bytes::Bytes;
+use futures::future::join_all;
+use hourmark_auth::{Account, Denied, RequestQuota};
+use hourmark_ingest::{AppendError, Error, Overloaded, Permit, Source, Submission};
+use hourmark_metrics::Resource;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Uncompressed batches up to this size are converted on the async thread, where the write path also parses them.
+const INLINE_BYTES_MAX: usize = 32 * 1024;
+
+/// The lines of a batch are reserved in the node's budget in steps of this size.
+const STEP_BYTES: usize = 64 * 1024;
+
+/// Each attempt parses the batch again, so attempts must not follow each other too closely.
+const QUOTA_WAIT_MIN: Duration = Duration::from_millis(5);
+
+/// Clients retry after this error, which says that nothing was stored.
+const RETRY: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
+
+/// The outcome of a request.
+pub(super) struct Produced {
+    pub(super) response: ProduceResponse,
+    /// Whether any batch has a producer ID.
+    pub(super) is_idempotent: bool,
+}
+
+impl Produced {
+    /// Rejects all batches of a client that may not write.
+    pub(super) fn denied(request: ProduceRequest, reason: &str) -> Produced {
+        let failure = Failure::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, reason);
+        let reject = |partition: ProducePartition| failure.clone().of(partition.index);
+        let topics = request.topics.into_iter().map(|topic| topic.map(reject)).collect();
+        Produced { response: ProduceResponse { topics }, is_idempotent: false }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.errors().any(|error| error != ErrorCode::NONE)
+    }
+
+    /// Whether the client will send one of the batches again.
+    pub(super) fn will_be_retried(&self) -> bool {
+        let retried = [
+            RETRY,
+            ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+            ErrorCode::CORRUPT_MESSAGE,
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ];
+        self.errors().any(|error| retried.contains(&error))
+    }
+
+    fn errors(&self) -> impl Iterator<Item = ErrorCode> {
+        self.response.topics.iter().flat_map(|topic| &topic.partitions).map(|batch| batch.error)
+    }
+}
+
+/// Why a batch is not acknowledged.
+#[derive(Debug, Clone)]
+struct Failure {
+    error: ErrorCode,
+    message: String,
+    is_out_of_memory: bool,
+}
+
+/// A request whose batches are checked and identified.
+pub(super) struct Batches(Vec<Topic<(i32, Result<Batch, Failure>)>>);
+
+struct Batch {
+    records: RecordBatch,
+    /// `None` unless its producer is idempotent.
+    turn: Option<Turn>,
+}
+
+impl Batches {
+    /// Must be called in the order of a connection's requests.
+    pub(super) fn of(request: ProduceRequest, runs: &mut Runs) -> Batches {
+        let mut topics = Vec::new();
+        for Topic { name, partitions } in request.topics {
+            let identify = |ProducePartition { index, records }| {
+                let batch = only_batch(records);
+                (index, batch.map(|records| Batch { turn: runs.turn(&records, &name, index), records }))
+            };
+            let partitions = partitions.into_iter().map(identify).collect();
+            topics.push(Topic { name, partitions });
+        }
+        Batches(topics)
+    }
+}
+
+/// Stores the batches of a request concurrently, and returns when each has an outcome.
+pub(super) async fn produce(context: &Context, batches: Batches, pass: Pass, peer: &Peer) -> Produced {
+    let mut is_idempotent = false;
+    let mut stores = Vec::new();
+    let mut topics = Vec::new();
+    for Topic { name, partitions } in batches.0 {
+        let shared_name: Arc<str> = name.as_str().into();
+        topics.push((name, partitions.len()));
+        for (index, batch) in partitions {
+            is_idempotent |= batch.as_ref().is_ok_and(|batch| batch.turn.is_some());
+            let target = Target { context, account: pass.account.clone(), topic: shared_name.clone(), index };
+            stores.push(target.acknowledge(batch, peer));
+        }
+    }
+    let mut outcomes = join_all(stores).await.into_iter();
+    drop(pass);
+    let topics =
+        topics.into_iter().map(|(name, count)| Topic { name, partitions: outcomes.by_ref().take(count).collect() });
+    Produced { response: ProduceResponse { topics: topics.collect() }, is_idempotent }
+}
+
+/// The partition that a batch was sent to, and the key that it was sent with.
+struct Target<'a> {
+    context: &'a Context,
+    account: Option<Arc<Account>>,
+    topic: Arc<str>,
+    index: i32,
+}
+
+impl Target<'_> {
+    async fn acknowledge(self, batch: Result<Batch, Failure>, peer: &Peer) -> ProducedPartition {
+        let stored = match batch {
+            Ok(batch) => self.store(batch).await,
+            Err(failure) => Err(failure),
+        };
+        let intake = &self.context.intake;
+        intake.metrics().requests.inc();
+        let Err(failure) = stored else {
+            return ProducedPartition { index: self.index, error: ErrorCode::NONE, message: None };
+        };
+        self.context.metrics.batches_failed.inc();
+        if [RETRY, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND].contains(&failure.error) {
+            intake.metrics().refused.inc();
+        }
+        if failure.is_out_of_memory {
+            intake.overload().report(Resource::WriteMemory, self.account.as_ref().map(|account| account.name.as_str()));
+        } else {
+            self.context.warnings.warn(&peer.address, &failure.message);
+        }
+        failure.of(self.index)
+    }
+
+    async fn store(&self, batch: Batch) -> Result<(), Failure> {
+        self.context
+            .check_topic(&self.topic)
+            .map_err(|why| Failure::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))?;
+        let intake = &self.context.intake;
+        let deadline = Instant::now() + intake.settings().deadline;
+        let Batch { records: batch, turn } = batch;
+        let producer = turn.as_ref().map(|turn| turn.identity.clone());
+        if batch.is_transactional() || batch.is_control() {
+            return Err(Failure::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS));
+        }
+        if producer.is_some() && !self.context.directory.deduplicates() {
+            return Err(Failure::new(RETRY, "idempotent producers require feature level 6: upgrade all nodes"));
+        }
+        let (values, mut permit) = self.convert(batch).await?;
+        let values = Arc::new(values);
+        permit.allowance().count_rejected_lines(values.unreadable().values().map(|skipped| skipped.count).sum());
+        let checked = loop {
+            let submission = Submission { source: values.clone(), producer: producer.clone(), is_strict: false };
+            match intake.check(submission, permit).await {
+                // Some clients give up after a few errors, so a quota slows them down instead. Nothing was stored yet.
+                Err(Error::Denied(Denied::OverQuota { wait, .. })) if Instant::now() + wait < deadline => {
+                    permit = self.admit(values.bytes())?;
+                    sleep(wait.max(QUOTA_WAIT_MIN)).await;
+                }
+                outcome => break outcome?,
+            }
+        };
+        if let Some(turn) = turn
+            && !turn.may_be_stored().await
+        {
+            return Err(Failure::new(RETRY, "an earlier batch of this producer has failed"));
+        }
+        let receipt = checked.deliver().await?;
+        if producer.is_none() {
+            self.context.metrics.batches_not_idempotent.inc();
+        }
+        self.context.bad_records.report(&self.topic, self.index, &values, &receipt.rejections);
+        Ok(())
+    }
+
+    /// Returns the values of a batch, and a permit that has reserved them.
+    async fn convert(&self, batch: RecordBatch) -> Result<(Values, Permit), Failure> {
+        let intake = &self.context.intake;
+        let mut permit = self.admit(batch.bytes())?;
+        let is_small = !batch.is_compressed() && batch.bytes() <= INLINE_BYTES_MAX;
+        let mapper = self.context.mapper.clone();
+        let bytes_max = intake.settings().body_bytes_max;
+        let work = move |permit: &mut Permit| read_values(&batch, mapper, bytes_max, permit);
+        let (values, mut permit) =
+            if is_small { (work(&mut permit)?, permit) } else { intake.prepare(permit, work).await? };
+        permit.shrink((permit.bytes() as usize).saturating_sub(values.bytes()));
+        intake.metrics().bytes.inc_by(values.bytes() as u64);
+        Ok((values, permit))
+    }
+
+    fn admit(&self, bytes: usize) -> Result<Permit, Overloaded> {
+        let mut permit = self.context.intake.admit()?.within(RequestQuota::of(self.account.clone()));
+        permit.grow(bytes)?;
+        Ok(permit)
+    }
+}
+
+fn only_batch(mut bytes: Bytes) -> Result<RecordBatch, Failure> {
+    let batch = RecordBatch::take(&mut bytes)?.filter(|_| bytes.is_empty());
+    Ok(batch.ok_or(records::Error::Malformed(Malformed("a partition must have exactly one record batch")))?)
+}
+
+fn read_values(
+    batch: &RecordBatch,
+    mapper: Arc<Mapper>,
+    bytes_max: usize,
+    permit: &mut Permit,
+) -> Result<Values, records::Error> {
+    let records = batch.decompress(bytes_max, permit)?;
+    let mut values = Values::new(mapper);
+    let mut reserved = 0;
+    for record in records.iter() {
+        values.push(&record?);
+        if values.bytes() > bytes_max {
+            return Err(records::Error::TooLarge(bytes_max));
+        }
+        if values.bytes() > reserved {
+            let step = values.bytes() - reserved + STEP_BYTES.min(records.bytes());
+            permit.grow(step)?;
+            reserved += step;
+        }
+    }
+    Ok(values)
+}
+
+impl Failure {
+    fn new(error: ErrorCode, message: impl Into<String>) -> Failure {
+        Failure { error, message: message.into(), is_out_of_memory: false }
+    }
+
+    fn of(self, index: i32) -> ProducedPartition {
+        ProducedPartition { index, error: self.error, message: Some(self.message) }
+    }
+}
+
+impl From<Overloaded> for Failure {
+    fn from(error: Overloaded) -> Failure {
+        Failure { is_out_of_memory: error == Overloaded::Node, ..Failure::new(RETRY, error.to_string()) }
+    }
+}
+
+impl From<records::Error> for Failure {
+    fn from(error: records::Error) -> Failure {
+        let code = match &error {
+            records::Error::Overloaded(error) => return error.clone().into(),
+            records::Error::Malformed(_) => ErrorCode::CORRUPT_MESSAGE,
+            records::Error::OldFormat(_) => ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+            records::Error::TooLarge(_) => ErrorCode::MESSAGE_TOO_LARGE,
+        };
+        Failure::new(code, error.to_string())
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        let code = match &error {
+            Error::Overloaded(error) => return error.clone().into(),
+            Error::Denied(Denied::OutOfScope { .. }) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            Error::Denied(Denied::TooManyAtOnce { .. })
+            | Error::BatchTooLarge(_)
+            | Error::Append(AppendError::TooLarge) => ErrorCode::MESSAGE_TOO_LARGE,
+            Error::Denied(_) => RETRY,
+            // Some partitions may have stored their parts.
+            Error::Append(_) | Error::TooManyProducers => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+            // Nothing of this batch counts, so the client may send it again under a new epoch.
+            Error::SequenceReused => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            // Among these are batches that are too old to deduplicate. A new epoch could count them twice, so they must not be retried.
+            _ => ErrorCode::INVALID_RECORD,
+        };
+        Failure::new(code, error.to_string())
+    }
+}

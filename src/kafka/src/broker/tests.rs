@@ -1,0 +1,365 @@
+use super::*;
+use crate::bad_records::{BadRecords, SAMPLES_PER_REASON};
+use crate::codec::*;
+use crate::records::Record;
+use crate::testing::BatchSpec;
+use bytes::Bytes;
+use cluster_base::SecretHash;
+use hourmark_auth::key::Key;
+use hourmark_auth::quota::Quota;
+use hourmark_auth::{Account, Scope};
+use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
+use hourmark_ingest::{Intake, Settings};
+use hourmark_metrics::Metrics;
+use hourmark_model::domain::KafkaSequence;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, DuplexStream};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+const PASSWORD: &[u8] = b"the password";
+
+/// Requires [`PASSWORD`] if it has an account.
+struct FakeGate(Option<Arc<Account>>);
+
+impl Gate for FakeGate {
+    fn admit_producer(&self, secret: Option<SecretHash>, peer: &Peer) -> Result<Pass, Refusal> {
+        match self.knows_producer(secret, peer) {
+            true => Ok(Pass { account: self.0.clone(), in_progress: None }),
+            false => Err(Refusal::Denied("wrong key".to_owned())),
+        }
+    }
+
+    fn knows_producer(&self, secret: Option<SecretHash>, _: &Peer) -> bool {
+        self.0.is_none() || secret == Some(SecretHash::of(PASSWORD))
+    }
+}
+
+struct ThreeNodes;
+
+impl Directory for ThreeNodes {
+    fn cluster_id(&self) -> String {
+        "cluster".to_owned()
+    }
+
+    fn own(&self) -> Broker {
+        Broker { id: 1, host: "node.test".to_owned(), port: 9092 }
+    }
+
+    fn brokers(&self) -> Vec<Broker> {
+        (1..=3).map(|id| Broker { id, ..self.own() }).collect()
+    }
+
+    fn deduplicates(&self) -> bool {
+        true
+    }
+}
+
+struct Node {
+    log: Arc<FakeLog>,
+    context: Arc<Context>,
+    stop: watch::Sender<bool>,
+}
+
+impl Node {
+    fn new(quota: Option<Quota>) -> Node {
+        let account = quota.map(|quota| {
+            let (hash, rights) = (SecretHash::of(PASSWORD), [].into());
+            let key = Key { hash, rights, apps: Scope::all(), created_ms: 0, expires_ms: None, quota };
+            Arc::new(Account::new("key", key))
+        });
+        let (environment, metrics, log) = (environment(), Metrics::new(), Arc::new(FakeLog::default()));
+        let context = Context {
+            intake: Intake::new(&environment, log.clone(), Settings::default(), metrics.ingest.clone()),
+            gate: Arc::new(FakeGate(account)),
+            directory: Arc::new(ThreeNodes),
+            mapper: Arc::default(),
+            topics: vec!["events".to_owned(), "any".to_owned()],
+            partitions: 3,
+            bad_records: BadRecords::new(environment.clock.clone(), metrics.ingest.clone()),
+            metrics: metrics.kafka.clone(),
+            warnings: Warnings::default(),
+            environment,
+        };
+        Node { log, context: Arc::new(context), stop: watch::channel(false).0 }
+    }
+
+    fn connect(&self) -> Client {
+        let (client, server) = tokio::io::duplex(1 << 20);
+        let peer = Peer { address: "client.test:1".to_owned(), is_encrypted: false };
+        self.context.environment.tasks.spawn("test", serve(self.context.clone(), server, peer, self.stop.subscribe()));
+        Client(client)
+    }
+
+    fn plant(&self, fault: Fault) {
+        (0..PARTITIONS).for_each(|number| self.log.partition(number, |partition| partition.faults.push_back(fault)));
+    }
+
+    /// How often each distinct event counts.
+    fn counts(&self) -> Vec<u64> {
+        self.log.events().into_values().collect()
+    }
+}
+
+/// Uses the highest version of each request.
+struct Client(DuplexStream);
+
+impl Client {
+    async fn send<R: Request>(&mut self, request: R) {
+        self.0.write_all(&encode_request(request, *R::VERSIONS.end(), 1, "test")).await.unwrap();
+    }
+
+    /// Returns `None` if the node has closed the connection.
+    async fn receive<R: Request>(&mut self) -> Option<R::Response> {
+        let frame = read_frame(&mut self.0, 1 << 20).await.ok()?;
+        Some(decode_response::<R>(frame, *R::VERSIONS.end(), 1).unwrap())
+    }
+
+    async fn call<R: Request>(&mut self, request: R) -> R::Response {
+        self.send(request).await;
+        self.receive::<R>().await.unwrap()
+    }
+
+    async fn outcome(&mut self) -> Option<ErrorCode> {
+        Some(self.receive::<ProduceRequest>().await?.topics[0].partitions[0].error)
+    }
+
+    async fn produce(&mut self, request: ProduceRequest) -> ErrorCode {
+        self.send(request).await;
+        self.outcome().await.unwrap()
+    }
+
+    async fn log_in(&mut self, password: &[u8]) -> ErrorCode {
+        assert_eq!(self.call(SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await.error, ErrorCode::NONE);
+        self.call(SaslAuthenticateRequest { token: [&b"\0user\0"[..], password].concat().into() }).await.error
+    }
+}
+
+fn request(spec: BatchSpec, values: &[String]) -> ProduceRequest {
+    let records: Vec<Record<'_>> = (0..)
+        .zip(values)
+        .map(|(offset, value)| Record {
+            offset,
+            timestamp_ms: NOON_MS as i64,
+            key: None,
+            value: Some(value.as_bytes()),
+        })
+        .collect();
+    let partitions = vec![ProducePartition { index: 0, records: spec.encode(&records) }];
+    ProduceRequest { acks: -1, topics: vec![Topic { name: "events".to_owned(), partitions }] }
+}
+
+/// Ten events of different apps.
+fn events(response_time_ms: i32) -> Vec<String> {
+    (0..10).map(|app| format!(r#"{{"app_id":"app-{app}","response_time_ms":{response_time_ms}}}"#)).collect()
+}
+
+fn idempotent(base_sequence: i32) -> ProduceRequest {
+    request(
+        BatchSpec { producer_id: 9, producer_epoch: 0, base_sequence, ..Default::default() },
+        &events(base_sequence),
+    )
+}
+
+#[tokio::test]
+async fn every_codec_is_counted() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    for attributes in 0..=4 {
+        let batch = request(BatchSpec { attributes, ..Default::default() }, &events(1));
+        assert_eq!(client.produce(batch).await, ErrorCode::NONE);
+    }
+    assert_eq!(node.counts(), [5; 10]);
+    assert_eq!(node.context.metrics.batches_not_idempotent.get(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idempotent_batch_counts_once_through_an_election_and_a_reconnect() {
+    let node = Node::new(None);
+    node.plant(Fault::Hangs);
+    node.plant(Fault::Lost);
+    for _ in 0..2 {
+        assert_eq!(node.connect().produce(idempotent(0)).await, ErrorCode::NONE);
+    }
+    assert_eq!(node.counts(), [1; 10]);
+
+    let other =
+        request(BatchSpec { producer_id: 9, producer_epoch: 0, base_sequence: 0, ..Default::default() }, &events(5));
+    assert_eq!(node.connect().produce(other).await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_eq!(node.counts(), [1; 10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_idempotent_batch_is_acknowledged_after_a_failed_one() {
+    let node = Node::new(None);
+    node.plant(Fault::DiskFull);
+    let mut client = node.connect();
+    client.send(idempotent(0)).await;
+    client.send(idempotent(10)).await;
+    assert_eq!(client.outcome().await, Some(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND));
+    assert_eq!(client.outcome().await, None);
+    assert_ne!(node.context.intake.metrics().refused.get(), 0, "the alert for rejected writes uses this metric");
+
+    (0..PARTITIONS).for_each(|number| node.log.partition(number, |partition| partition.faults.clear()));
+    let mut client = node.connect();
+    for sequence in [0, 10] {
+        assert_eq!(client.produce(idempotent(sequence)).await, ErrorCode::NONE);
+    }
+    assert_eq!(node.counts(), [1; 20]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_topic_that_is_not_listed_is_never_acknowledged() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    let metadata = client.call(MetadataRequest { topics: Some(vec!["events".to_owned(), "orders".to_owned()]) }).await;
+    let errors: Vec<ErrorCode> = metadata.topics.iter().map(|topic| topic.error).collect();
+    assert_eq!(errors, [ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED]);
+    let mut orders = idempotent(0);
+    orders.topics[0].name = "orders".to_owned();
+    assert_eq!(client.produce(orders).await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!((node.log.appends(), node.context.intake.metrics().refused.get()), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_has_only_consecutive_batches_of_one_connection() {
+    let node = Node::new(None);
+    for sequences in [&[0, 10, 20, 50, 60][..], &[70, 80, 30]] {
+        let mut client = node.connect();
+        for sequence in sequences {
+            assert_eq!(client.produce(idempotent(*sequence)).await, ErrorCode::NONE);
+        }
+    }
+    let mut runs = Vec::new();
+    node.log.partition(0, |partition| {
+        let identities = partition.entries.iter().flat_map(|entry| &entry.parts).flat_map(|part| &part.identity);
+        runs.extend(identities.map(|identity| KafkaSequence::from(identity.sequence).run));
+    });
+    assert_eq!(runs, [0, 10, 20, 0, 10, 0, 10, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_stored_behind_an_idempotent_batch_that_is_rejected_for_good() {
+    let node = Node::new(None);
+    let spec = BatchSpec { attributes: 4, producer_id: 9, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let too_large = request(spec, &vec!["x".repeat(2 << 20); 10]);
+    let mut client = node.connect();
+    for request in [too_large, idempotent(10), idempotent(20)] {
+        client.send(request).await;
+    }
+    assert_eq!(client.outcome().await, Some(ErrorCode::MESSAGE_TOO_LARGE));
+    while let Some(error) = client.outcome().await {
+        assert_eq!(error, ErrorCode::NOT_ENOUGH_REPLICAS);
+    }
+    assert_eq!(node.counts(), [0; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn acks_0_gets_no_response() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    client.send(ProduceRequest { acks: 0, ..idempotent(0) }).await;
+    assert!(client.call(InitProducerIdRequest::default()).await.producer_id >= 0);
+    assert_eq!(node.counts(), [1; 10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_records_are_acknowledged_counted_and_sampled_within_a_bound() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    let values = [events(1).remove(0), "text".to_owned(), "Obj\x01".to_owned()];
+    for _ in 0..=SAMPLES_PER_REASON {
+        assert_eq!(client.produce(request(BatchSpec::default(), &values)).await, ErrorCode::NONE);
+    }
+    assert_eq!((node.counts(), node.context.intake.metrics().rejected.get()), (vec![11], 22));
+    let sample = node.context.bad_records.list();
+    assert_eq!(sample.len(), 2 * SAMPLES_PER_REASON);
+    for (reason, offset) in [("invalid_json", 1), ("avro_value", 2)] {
+        let record = sample.iter().find(|record| record.reason == reason).unwrap();
+        assert_eq!((record.offset, &record.value[..]), (offset, values[offset as usize].as_bytes()));
+    }
+    for (age, left) in [(Duration::from_hours(1), sample.len()), (Duration::ZERO, 0)] {
+        node.context.bad_records.forget_older_than(age);
+        assert_eq!(node.context.bad_records.list().len(), left);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_is_required_and_its_quota_slows_a_producer_down() {
+    let node = Node::new(Some(Quota { events_per_second: Some(10), ..Quota::default() }));
+    let mut stranger = node.connect();
+    let metadata = stranger.call(MetadataRequest { topics: Some(vec!["events".to_owned()]) }).await;
+    assert_eq!((metadata.topics[0].error, metadata.brokers.len()), (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 1));
+    assert_eq!(stranger.produce(idempotent(0)).await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let mut stranger = node.connect();
+    assert_eq!(stranger.log_in(b"a guess").await, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    assert_eq!((stranger.outcome().await, node.log.appends()), (None, 0));
+
+    let mut client = node.connect();
+    assert_eq!(client.log_in(PASSWORD).await, ErrorCode::NONE);
+    let start = Instant::now();
+    for sequence in [0, 10, 20, 30] {
+        assert_eq!(client.produce(idempotent(sequence)).await, ErrorCode::NONE);
+    }
+    assert!(start.elapsed() >= Duration::from_secs(1));
+    assert_eq!(node.counts(), [1; 40]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn consumers_and_transactions_get_errors() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    for (is_for_transaction, word) in [(false, "consumers"), (true, "transactions")] {
+        let response = client.call(FindCoordinatorRequest { is_for_transaction }).await;
+        assert!(response.error != ErrorCode::NONE && response.message.unwrap().contains(word));
+    }
+    let topics = vec![Topic { name: "events".to_owned(), partitions: vec![FetchPartition::default()] }];
+    let fetched = client.call(FetchRequest { topics, ..Default::default() }).await;
+    assert_eq!(fetched.topics[0].partitions[0].error, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let transactional = request(BatchSpec { attributes: 0x10, ..Default::default() }, &events(1));
+    assert_eq!(client.produce(transactional).await, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    assert_eq!(node.log.appends(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_newer_client_learns_the_versions_and_the_leaders() {
+    let node = Node::new(None);
+    let mut client = node.connect();
+    client.0.write_all(&encode_request(ApiVersionsRequest {}, 5, 1, "test")).await.unwrap();
+    let frame: Bytes = read_frame(&mut client.0, 1024).await.unwrap();
+    let versions = decode_response::<ApiVersionsRequest>(frame, 0, 1).unwrap();
+    assert_eq!(
+        (versions.error, versions.version_of::<ApiVersionsRequest>()),
+        (ErrorCode::UNSUPPORTED_VERSION, Some(4))
+    );
+
+    let metadata = client.call(MetadataRequest { topics: Some(vec!["any".to_owned()]) }).await;
+    let mut leaders: Vec<i32> = metadata.topics[0].partitions.iter().map(|partition| partition.leader).collect();
+    leaders.sort_unstable();
+    assert_eq!(leaders, [1, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_oversized_request_closes_the_connection_immediately() {
+    let node = Node::new(None);
+    // 2 GiB of anything, and 1 MiB of `Metadata`.
+    for start in [b"\x7f\xff\xff\xff\0\0", b"\0\x10\0\0\0\x03"] {
+        let (mut client, sent_at) = (node.connect(), Instant::now());
+        client.0.write_all(start).await.unwrap();
+        assert_eq!((client.outcome().await, sent_at.elapsed()), (None, Duration::ZERO));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_in_progress_is_acknowledged_when_the_node_stops() {
+    let node = Node::new(None);
+    node.plant(Fault::Late(Duration::from_secs(1)));
+    let mut client = node.connect();
+    client.send(idempotent(0)).await;
+    while node.log.appends() == 0 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    node.stop.send_replace(true);
+    assert_eq!([client.outcome().await, client.outcome().await], [Some(ErrorCode::NONE), None]);
+}

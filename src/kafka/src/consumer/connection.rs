@@ -1,0 +1,161 @@
+//! A connection to one broker: TLS, API versions, the SASL login, and one request at a time.
+//!
+//! Errors are messages for an operator. They never contain credentials, or a broker's own text, which may repeat the user name.
+
+use super::scram::Scram;
+use crate::codec::{
+    ApiVersionsRequest, ApiVersionsResponse, ErrorCode, Request, SaslAuthenticateRequest, SaslHandshakeRequest,
+    decode_response, encode_request, read_frame,
+};
+use bytes::Bytes;
+use cluster_base::environment::{Environment, Stream};
+use hourmark_model::format::{Brokers, Sasl, SaslMechanism};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+const CLIENT_ID: &str = "hourmark";
+/// For the connection, the TLS handshake and the login together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The default of Kafka's own clients.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// A fetch returns its first batch even if that exceeds the requested size. Brokers accept batches of 1 MB by default.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// Opens connections to the brokers of one cluster.
+pub struct Connector {
+    environment: Environment,
+    tls: Option<TlsConnector>,
+    sasl: Option<Sasl>,
+}
+
+/// After an error, it must not be used again.
+pub struct Connection {
+    address: String,
+    stream: Box<dyn Stream>,
+    versions: ApiVersionsResponse,
+    correlation_id: i32,
+}
+
+impl Connector {
+    pub async fn new(environment: &Environment, brokers: &Brokers) -> Result<Connector, String> {
+        let mut tls = None;
+        if brokers.tls {
+            let ca = brokers.ca.clone();
+            tls = Some(environment.tasks.blocking(move || tls_connector(ca.as_deref())).await?);
+        }
+        Ok(Connector { environment: environment.clone(), tls, sasl: brokers.sasl.clone() })
+    }
+
+    pub async fn connect(&self, address: &str) -> Result<Connection, String> {
+        let connected = timeout(CONNECT_TIMEOUT, self.connect_and_log_in(address)).await;
+        connected.unwrap_or_else(|_| Err(format!("cannot connect to broker {address}: timed out")))
+    }
+
+    async fn connect_and_log_in(&self, address: &str) -> Result<Connection, String> {
+        let stream = self.environment.network.connect(address).await;
+        let mut stream = stream.map_err(|error| format!("cannot connect to broker {address}: {error}"))?;
+        if let Some(tls) = &self.tls {
+            let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+            let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("broker {address}: {error}"))?;
+            let encrypted = tls.connect(name, stream).await.map_err(|error| {
+                format!("TLS with broker {address} failed: {error}; check that the port uses TLS, and check --kafka-ca")
+            })?;
+            stream = Box::new(encrypted);
+        }
+        let mut connection = Connection {
+            address: address.to_owned(),
+            stream,
+            versions: ApiVersionsResponse::default(),
+            correlation_id: 0,
+        };
+        let versions = connection.exchange(ApiVersionsRequest {}, 0).await;
+        connection.versions =
+            versions.map_err(|error| format!("{error}; if the broker requires TLS, add --kafka-tls"))?;
+        if let Some(sasl) = &self.sasl {
+            self.log_in(&mut connection, sasl).await?;
+        }
+        Ok(connection)
+    }
+
+    async fn log_in(&self, connection: &mut Connection, sasl: &Sasl) -> Result<(), String> {
+        let mechanism = sasl.mechanism.name();
+        let handshake = connection.call(SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
+        if handshake.error != ErrorCode::NONE {
+            let address = &connection.address;
+            return Err(format!(
+                "broker {address} does not accept SASL {mechanism}: {}; check --sasl",
+                handshake.error
+            ));
+        }
+        if sasl.mechanism == SaslMechanism::Plain {
+            let token = format!("\0{}\0{}", sasl.username.reveal(), sasl.password.reveal());
+            return connection.authenticate(token).await.map(drop);
+        }
+        let scram = Scram::new(sasl.clone(), format!("{:032x}", self.environment.entropy.next_u128()));
+        let challenge = connection.authenticate(scram.first_message()).await?;
+        let failed = |why: &str| format!("the {mechanism} login failed: {why}");
+        let proof = self.environment.tasks.blocking(move || scram.prove(&challenge)).await.map_err(failed)?;
+        let verifier = connection.authenticate(proof.message.clone()).await?;
+        proof.verify(&verifier).map_err(failed)
+    }
+}
+
+impl Connection {
+    /// Sends a request in the highest version that both sides support, and returns the response.
+    pub async fn call<R: Request + Send>(&mut self, request: R) -> Result<R::Response, String> {
+        let Some(version) = self.versions.version_of::<R>() else {
+            let (address, key) = (&self.address, R::KEY);
+            return Err(format!(
+                "broker {address} supports no usable version of API {key}; Kafka 1.0 or later is required"
+            ));
+        };
+        self.exchange(request, version).await
+    }
+
+    async fn exchange<R: Request + Send>(&mut self, request: R, version: i16) -> Result<R::Response, String> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        let frame = encode_request(request, version, self.correlation_id, CLIENT_ID);
+        let stream = &mut self.stream;
+        let exchanged = timeout(REQUEST_TIMEOUT, async move {
+            stream.write_all(&frame).await?;
+            stream.flush().await?;
+            read_frame(stream, RESPONSE_BYTES_MAX).await
+        });
+        let address = &self.address;
+        let frame = exchanged.await.map_err(|_| format!("broker {address} did not respond in time"))?;
+        let frame = frame.map_err(|error| format!("the connection to broker {address} failed: {error}"))?;
+        decode_response::<R>(frame, version, self.correlation_id)
+            .map_err(|error| format!("broker {address} sent an invalid response: {error}"))
+    }
+
+    async fn authenticate(&mut self, token: String) -> Result<Bytes, String> {
+        let response = self.call(SaslAuthenticateRequest { token: token.into() }).await?;
+        if response.error != ErrorCode::NONE {
+            let (address, error) = (&self.address, response.error);
+            return Err(format!("broker {address} rejected the login: {error}; check the user name and the password"));
+        }
+        Ok(response.token)
+    }
+}
+
+/// Blocks, because it may read the certificates of the operating system.
+fn tls_connector(ca: Option<&str>) -> Result<TlsConnector, String> {
+    let mut roots = RootCertStore::empty();
+    match ca {
+        Some(pem) => roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten()),
+        None => roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
+    };
+    if roots.is_empty() {
+        return Err("no CA certificate was found for the brokers; pass one in PEM format with --kafka-ca".to_owned());
+    }
+    #[allow(deprecated, reason = "it has no post-quantum key exchange; Cargo.toml says why it is used")]
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().expect("ring supports the default versions");
+    Ok(TlsConnector::from(Arc::new(builder.with_root_certificates(roots).with_no_client_auth())))
+}

@@ -1,0 +1,173 @@
+//! Turns the fetched batches of a topic partition into batches of events, without control records and aborted transactions.
+
+use crate::codec::{AbortedTransaction, FetchedPartition};
+use crate::records::{self, RecordBatch};
+use crate::values::{Mapper, Values};
+use cluster_base::PartitionId;
+use hourmark_ingest::{Permit, Source as _};
+use hourmark_model::domain::{Expiry, TimeLimits, slot_of};
+use hourmark_model::format::{Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The values in a chunk, unless it is a single record. Their events fit into any batch, even if `{id}` makes all routes longer.
+const CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
+
+/// The events of consecutive offsets of a topic partition. A chunk starts where the previous one has ended.
+pub struct Chunk {
+    pub topic_partition: i32,
+    /// The offset after its last one.
+    pub end: u64,
+    pub batches: Batches,
+    pub rejections: Rejections,
+    /// Kept for the sample of bad records.
+    pub values: Values,
+}
+
+/// Decodes the partitions of one response.
+pub struct Decoder {
+    pub mapper: Arc<Mapper>,
+    pub limits: TimeLimits,
+    pub expiry: Option<Arc<Expiry>>,
+    /// The Hourmark partition of each slot.
+    pub slots: Arc<[PartitionId]>,
+    /// The limit for a decompressed record batch.
+    pub batch_bytes_max: usize,
+    /// No further record batch is read once this many decompressed bytes were. The rest is fetched again.
+    pub budget_bytes: usize,
+    pub builder: BatchBuilder,
+}
+
+/// The transactions that are aborted at the current offset. Source: KIP-98.
+struct Aborted {
+    /// Those that have not begun, the earliest last.
+    upcoming: Vec<AbortedTransaction>,
+    producers: BTreeSet<i64>,
+}
+
+impl Chunk {
+    /// Returns the number of its events.
+    pub fn accepted(&self) -> u64 {
+        self.batches.iter().map(|(_, events, _)| u64::from(*events)).sum()
+    }
+
+    /// Returns the number of its lines and binary values that are not events.
+    pub fn rejected(&self) -> u64 {
+        self.rejections.count + self.values.unreadable().values().map(|skipped| skipped.count).sum::<u64>()
+    }
+
+    /// Returns the error code of one of those.
+    pub fn rejection(&self) -> Option<&'static str> {
+        let of_line = self.rejections.listed.last().map(|(_, reason)| reason.code());
+        of_line.or_else(|| self.values.unreadable().keys().next().map(|reason| reason.code()))
+    }
+}
+
+impl Decoder {
+    /// Decodes the `wanted` offsets, as far as they were fetched. `permit` grows by the memory of the chunks.
+    ///
+    /// An unreadable batch is an error only if no wanted offset precedes it, so that skipping it loses no other record.
+    pub fn decode(
+        &mut self,
+        fetched: FetchedPartition,
+        wanted: Range<u64>,
+        permit: &mut Permit,
+    ) -> Result<Vec<Chunk>, records::Error> {
+        let FetchedPartition { index, aborted, records: mut bytes, .. } = fetched;
+        let mut aborted = Aborted::new(aborted);
+        let mut chunks = Vec::new();
+        let mut values = Values::new(self.mapper.clone());
+        // `values` has the records of `start..end`.
+        let mut start = wanted.start;
+        let mut end = wanted.start;
+        let mut read_batches = || -> Result<(), records::Error> {
+            while end < wanted.end && self.budget_bytes > 0 {
+                let Some(batch) = RecordBatch::take(&mut bytes)? else { break };
+                let reserved = permit.bytes();
+                let records = batch.decompress(self.batch_bytes_max, permit)?;
+                let decompressed = permit.bytes() - reserved;
+                self.budget_bytes = self.budget_bytes.saturating_sub(records.bytes());
+                aborted.reach(&batch);
+                let is_visible = !batch.is_control() && !aborted.contains(&batch);
+                for record in records.iter() {
+                    let record = record.map_err(records::Error::Malformed)?;
+                    if batch.is_control() && record.key.is_some_and(is_abort_marker) {
+                        aborted.producers.remove(&batch.producer_id);
+                    }
+                    // A response starts with the whole batch that contains the requested offset.
+                    let offset = u64::try_from(record.offset).ok().filter(|offset| (end..wanted.end).contains(offset));
+                    let Some(offset) = offset.filter(|_| is_visible) else { continue };
+                    if start < offset && values.bytes() + record.value.map_or(0, <[u8]>::len) > CHUNK_BYTES_MAX {
+                        let full = std::mem::replace(&mut values, Values::new(self.mapper.clone()));
+                        chunks.push(self.finish(index, offset, full, permit)?);
+                        start = offset;
+                    }
+                    values.push(&record);
+                    end = offset + 1;
+                }
+                // Compaction may have removed the last records of the batch.
+                end = u64::try_from(batch.next_offset()).unwrap_or(0).clamp(end, wanted.end);
+                permit.shrink(decompressed as usize);
+            }
+            Ok(())
+        };
+        if let Err(error) = read_batches()
+            && (end == wanted.start || matches!(error, records::Error::Overloaded(_)))
+        {
+            return Err(error);
+        }
+        if start < end {
+            chunks.push(self.finish(index, end, values, permit)?);
+        }
+        Ok(chunks)
+    }
+
+    fn finish(
+        &mut self,
+        topic_partition: i32,
+        end: u64,
+        values: Values,
+        permit: &mut Permit,
+    ) -> Result<Chunk, records::Error> {
+        let slots = &self.slots;
+        let partition_of = |app: &str| slots[usize::from(slot_of(app))].0;
+        let mut sink = Sink::new(&mut self.builder, self.limits, Expired::by(self.expiry.as_deref()), &partition_of);
+        values.read_into(&mut sink);
+        let (mut batches, mut rejections) = sink.finish();
+        // Only a single record of very many lines can be this large. It must not block the records after it.
+        if batches.iter().any(|(_, _, batch)| batch.len() > Batch::bytes_max(batch)) {
+            batches.clear();
+            rejections = Rejections::default();
+            rejections.add_explained(1, Reason::InvalidBatch, "", "the record has too many events".to_owned());
+        }
+        let bytes = values.bytes() + batches.iter().map(|(_, _, batch)| batch.len()).sum::<usize>();
+        permit.grow(bytes).map_err(records::Error::Overloaded)?;
+        Ok(Chunk { topic_partition, end, batches, rejections, values })
+    }
+}
+
+impl Aborted {
+    fn new(mut upcoming: Vec<AbortedTransaction>) -> Aborted {
+        upcoming.sort_by_key(|transaction| Reverse(transaction.first_offset));
+        Aborted { upcoming, producers: BTreeSet::new() }
+    }
+
+    /// Begins the transactions that start in or before a batch. Each lasts until its producer's abort marker.
+    fn reach(&mut self, batch: &RecordBatch) {
+        while let Some(transaction) = self.upcoming.pop_if(|next| next.first_offset < batch.next_offset()) {
+            self.producers.insert(transaction.producer_id);
+        }
+    }
+
+    fn contains(&self, batch: &RecordBatch) -> bool {
+        batch.is_transactional() && self.producers.contains(&batch.producer_id)
+    }
+}
+
+/// The key of a control record is a version and a type, of two bytes each.
+fn is_abort_marker(key: &[u8]) -> bool {
+    matches!(key, [_, _, 0, 0, ..])
+}

@@ -1,0 +1,52 @@
+//! Reads the field mapping of a source's definition.
+
+use crate::values::Mapper;
+use hourmark_model::domain::AppId;
+use hourmark_readers::Options;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// The limits of `POST /v1/events`.
+const VALUE_CHARACTERS_MAX: usize = 256;
+const EXCLUDES_MAX: usize = 32;
+
+/// Returns the mapper for `fields`, which have the names of the parameters of `POST /v1/events`. The error is a message for the user.
+pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
+    let mut options = Options::default();
+    let mut weight_field = None;
+    for (name, value) in fields {
+        if !(1..=VALUE_CHARACTERS_MAX).contains(&value.chars().count()) {
+            return Err(format!("{name} must have 1 to {VALUE_CHARACTERS_MAX} characters"));
+        }
+        match name.as_str() {
+            "app" if fields.contains_key("fixed_app") => return Err("app cannot be combined with fixed_app".to_owned()),
+            "app" => options.mapping.app = Some(value.clone()),
+            "fixed_app" => {
+                AppId::check(value).map_err(|error| format!("invalid {name}: {error}"))?;
+                options.mapping.fixed_app = Some(value.clone());
+            }
+            "time" => options.mapping.time = Some(value.clone()),
+            "value" => options.mapping.value = Some(value.clone()),
+            "unit" => options.mapping.unit = Some(parse(name, value)?),
+            "timezone" => options.mapping.timezone = Some(parse(name, value)?),
+            "date_order" => options.mapping.date_order = Some(parse(name, value)?),
+            "decimal" => options.mapping.decimal = Some(parse(name, value)?),
+            "route_field" => options.route = Some(value.clone()),
+            "status_field" => options.status = Some(value.clone()),
+            "weight_field" => weight_field = Some(value.as_str()),
+            _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
+        }
+    }
+    if exclude.len() > EXCLUDES_MAX {
+        return Err(format!("exclude can have at most {EXCLUDES_MAX} patterns"));
+    }
+    for pattern in exclude {
+        options.exclude.push(parse("exclude", pattern)?);
+    }
+    Ok(Mapper::new(&options)?.with_weights(weight_field))
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, String> {
+    text.parse().map_err(|why| format!("invalid {name}: {why}"))
+}

@@ -1,0 +1,26 @@
+//! Reads a topic of a Kafka cluster into the log, so that each committed record counts once.
+//!
+//! ```text
+//!  topic ──────────▶ decode ───────────────▶ offsets ───────────────────▶ writer ─────▶ Append
+//!  metadata, fetch   committed records,      which partitions need        entries of
+//!  over connection   as batches of events    which range                  parts
+//! ```
+//!
+//! Start at [`Reader::run`]. The reader joins no consumer group: each Hourmark partition stores the offsets together with the events.
+//! `docs/internals/decisions/0028-commit-source-offsets-with-events.md` has the argument.
+
+mod connection;
+mod decode;
+mod fields;
+mod offsets;
+mod reader;
+mod scram;
+#[cfg(test)]
+mod tests;
+mod topic;
+mod writer;
+
+pub use fields::mapper;
+pub use reader::{HOW_TO_REPLACE, PartitionProgress, Progress, Reader, StoredOffsets};
+pub use topic::{Position, Topic};
+pub use writer::Writer;

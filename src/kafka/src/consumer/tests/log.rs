@@ -1,0 +1,73 @@
+//! A log of three partitions that applies the rule for source ranges, and fails on request.
+
+use crate::consumer::reader::StoredOffsets;
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use cluster_base::environment::lock;
+use hourmark_ingest::{Append, AppendError};
+use hourmark_model::domain::{DedupResult, DedupResults, SLOTS};
+use hourmark_model::format::{Batch, EventsEntry, Part, SourceId, SourceRange, TopicOffsets};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::time::Instant;
+
+#[derive(Default)]
+pub struct Log(pub Mutex<State>);
+
+#[derive(Default)]
+pub struct State {
+    /// The response time, in ms, of each event that counts.
+    pub counted: Vec<u64>,
+    /// If not 0, every so many appends fail: in turn before and after they were applied.
+    pub failure_interval: u64,
+    appends: u64,
+    offsets: BTreeMap<PartitionId, TopicOffsets>,
+}
+
+impl State {
+    fn apply(&mut self, partition: PartitionId, part: &Part) -> DedupResult {
+        let identity = part.identity.as_ref().unwrap();
+        let range = SourceRange::offsets_of(identity).unwrap();
+        let topic_partition: i32 = identity.producer.as_str().rsplit_once('/').unwrap().1.parse().unwrap();
+        let stored = self.offsets.entry(partition).or_default().entry(topic_partition).or_insert(range.start);
+        if *stored != range.start {
+            return DedupResult::Expired;
+        }
+        *stored = range.end;
+        if part.events > 0 {
+            Batch::decode(&part.batch).unwrap().for_each_app(|_, events| {
+                self.counted.extend(events.iter().map(|(_, time)| time.as_ms().round() as u64));
+            });
+        }
+        DedupResult::Accepted
+    }
+}
+
+#[async_trait]
+impl Append for Log {
+    fn slots(&self) -> Arc<[PartitionId]> {
+        (0..SLOTS).map(|slot| PartitionId(slot % 3)).collect()
+    }
+
+    async fn append(&self, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {
+        let mut state = lock(&self.0);
+        state.appends += 1;
+        let fails = state.appends.is_multiple_of(state.failure_interval);
+        let mut parts = Vec::new();
+        if !fails || (state.appends / state.failure_interval).is_multiple_of(2) {
+            parts.extend(EventsEntry::decode(&entry).unwrap().parts.iter().map(|part| state.apply(partition, part)));
+        }
+        if fails {
+            return Err(AppendError::Unavailable("planned".to_owned()));
+        }
+        Ok(postcard::to_allocvec(&DedupResults { offset: state.appends, parts }).unwrap().into())
+    }
+}
+
+#[async_trait]
+impl StoredOffsets for Log {
+    async fn offsets(&self, partition: PartitionId, _: SourceId) -> Result<TopicOffsets, String> {
+        Ok(lock(&self.0).offsets.get(&partition).cloned().unwrap_or_default())
+    }
+}

@@ -1,0 +1,140 @@
+//! Appends the ranges that readers have decoded to the log, with their events.
+
+use super::decode::{Chunk, Decoder};
+use crate::bad_records::BadRecords;
+use crate::values::Mapper;
+use cluster_base::PartitionId;
+use cluster_base::environment::{Environment, lock};
+use futures::future::join_all;
+use hourmark_auth::{KnownApps, RequestQuota};
+use hourmark_ingest::{Append, Intake};
+use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
+use hourmark_model::format::{Batch, BatchBuilder, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The bytes of a source's part in the header of an entry, rounded up.
+const PART_HEADER_BYTES: usize = 96;
+const _: () = assert!(ENTRY_BYTES_TARGET / PART_HEADER_BYTES < PARTS_MAX);
+
+/// The write path of all readers of a node.
+pub struct Writer {
+    pub(super) environment: Environment,
+    /// Has the limits, the memory budget, the worker threads and the metrics, which sources share with requests.
+    pub(super) intake: Intake,
+    append: Arc<dyn Append>,
+    bad_records: BadRecords,
+    /// Identifies this process in the entries of sources, which are numbered apart from its other entries.
+    edge: OnceLock<u128>,
+    sequences: Mutex<BTreeMap<PartitionId, u64>>,
+}
+
+impl Writer {
+    /// Creates the writer. `intake` must append to `append`.
+    pub fn new(environment: &Environment, intake: Intake, append: Arc<dyn Append>, bad_records: BadRecords) -> Writer {
+        let edge = OnceLock::new();
+        Writer { environment: environment.clone(), intake, append, bad_records, edge, sequences: Mutex::default() }
+    }
+
+    pub(super) fn partitions(&self) -> BTreeSet<PartitionId> {
+        self.append.slots().iter().copied().collect()
+    }
+
+    /// Returns a decoder with the time limits and the retention that apply now.
+    pub(super) fn decoder(&self, mapper: Arc<Mapper>, budget_bytes: usize) -> Decoder {
+        let now = self.intake.now();
+        let settings = self.intake.settings();
+        let time = |time: Duration| EventTime(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        let limits = TimeLimits {
+            earliest: settings.age_max.map_or(TimeLimits::NONE.earliest, |age| time(now.saturating_sub(age))),
+            latest: settings.future_max.map_or(TimeLimits::NONE.latest, |ahead| time(now.saturating_add(ahead))),
+        };
+        Decoder {
+            mapper,
+            limits,
+            expiry: self.append.expiry(),
+            slots: self.append.slots(),
+            batch_bytes_max: settings.body_bytes_max,
+            budget_bytes,
+            builder: BatchBuilder::default(),
+        }
+    }
+
+    /// Appends the parts of each partition in their order. After an error, any of them may count.
+    pub(super) async fn commit(&self, parts: BTreeMap<PartitionId, Vec<Part>>) -> Result<(), String> {
+        if let Some(known) = self.append.known_apps() {
+            let apps = unknown_apps(known, &parts);
+            if !apps.is_empty() {
+                known.admit(apps, &RequestQuota::default()).await.map_err(|denied| denied.to_string())?;
+            }
+        }
+        let mut appends = Vec::new();
+        for (partition, parts) in parts {
+            appends.push(self.append_all(partition, parts));
+        }
+        join_all(appends).await.into_iter().collect()
+    }
+
+    /// Counts the bad records of a chunk that was committed.
+    pub(super) fn report(&self, topic: &str, chunk: &Chunk) {
+        let metrics = self.intake.metrics();
+        metrics.rejected.inc_by(chunk.rejections.count);
+        for ((app, reason), count) in &chunk.rejections.tallies {
+            metrics.rejections.add(app, reason.code(), *count);
+        }
+        self.bad_records.report(topic, chunk.topic_partition, &chunk.values, &chunk.rejections);
+    }
+
+    /// One entry at a time, because a range that overtakes its predecessor would be rejected.
+    async fn append_all(&self, partition: PartitionId, parts: Vec<Part>) -> Result<(), String> {
+        let mut entry = Vec::new();
+        let mut bytes = 0;
+        for part in parts {
+            bytes += PART_HEADER_BYTES + part.batch.len();
+            entry.push(part);
+            if bytes >= ENTRY_BYTES_TARGET {
+                self.append_entry(partition, std::mem::take(&mut entry)).await?;
+                bytes = 0;
+            }
+        }
+        if entry.is_empty() { Ok(()) } else { self.append_entry(partition, entry).await }
+    }
+
+    async fn append_entry(&self, partition: PartitionId, parts: Vec<Part>) -> Result<(), String> {
+        let stamp_ms = self.environment.clock.stamp_ms();
+        let edge = *self.edge.get_or_init(|| self.environment.entropy.next_u128());
+        let entry = EventsEntry { edge, edge_sequence: self.next_sequence(partition), stamp_ms, parts };
+        let deadline = Instant::now() + self.intake.settings().deadline;
+        let response = self.append.append(partition, entry.encode(), deadline).await;
+        let response = response.map_err(|error| format!("Hourmark partition {partition}: {error}"))?;
+        let results = postcard::from_bytes::<DedupResults>(&response).map(|results| results.parts).unwrap_or_default();
+        let mut accepted = 0;
+        for (part, result) in entry.parts.iter().zip(results) {
+            if result == DedupResult::Accepted {
+                accepted += 1;
+                self.intake.metrics().accepted.inc_by(u64::from(part.events));
+            }
+        }
+        if accepted < entry.parts.len() {
+            return Err(format!("Hourmark partition {partition} has other offsets, probably from an earlier reader"));
+        }
+        Ok(())
+    }
+
+    fn next_sequence(&self, partition: PartitionId) -> u64 {
+        let mut sequences = lock(&self.sequences);
+        let sequence = sequences.entry(partition).or_default();
+        *sequence += 1;
+        *sequence
+    }
+}
+
+fn unknown_apps<'a>(known: &KnownApps, parts: &'a BTreeMap<PartitionId, Vec<Part>>) -> Vec<&'a str> {
+    let with_events = parts.values().flatten().filter(|part| part.events > 0);
+    let mut apps = known.unknown(with_events.flat_map(|part| Batch::apps_of_own(&part.batch)));
+    apps.sort_unstable();
+    apps.dedup();
+    apps
+}

@@ -1,0 +1,156 @@
+//! The field mapping for values: which fields an event is made of, and what stands in for missing ones.
+
+use crate::records::Record;
+use hourmark_model::domain::APP_ID_BYTES_MAX;
+use hourmark_readers::{Field, Layout, Options};
+use memchr::memmem::Finder;
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
+use std::fmt;
+
+/// How the values of records are read. By default, they have the native fields.
+#[derive(Debug, Clone)]
+pub struct Mapper {
+    layout: Layout,
+    /// `None` if all events have the same app.
+    app: Option<Name>,
+    time: Name,
+}
+
+/// The name or dotted path of a field.
+#[derive(Debug, Clone)]
+struct Name {
+    path: String,
+    /// Finds the path as a JSON string.
+    quoted: Finder<'static>,
+}
+
+impl Default for Mapper {
+    fn default() -> Mapper {
+        let app = Some(Name::new(Field::AppId.name()));
+        Mapper { layout: Layout::default(), app, time: Name::new(Field::Timestamp.name()) }
+    }
+}
+
+impl Mapper {
+    /// Reads the fields that the options name, and the native fields for the rest. The error is a message for the user.
+    pub fn new(options: &Options) -> Result<Mapper, String> {
+        if options.is_empty() {
+            return Ok(Mapper::default());
+        }
+        if options.log_format.is_some() || options.start.is_some() {
+            return Err("a log format or a start time does not apply to Kafka records, which must be JSON".to_owned());
+        }
+        let mut options = options.clone();
+        let mapping = &mut options.mapping;
+        let named = |name: &mut Option<String>, field: Field| name.get_or_insert_with(|| field.name().into()).clone();
+        let app = mapping.fixed_app.is_none().then(|| named(&mut mapping.app, Field::AppId));
+        let time = named(&mut mapping.time, Field::Timestamp);
+        let value = named(&mut mapping.value, Field::ResponseTime);
+
+        // The readers make a layout from an input. Real records would make it depend on which of them come first.
+        let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
+        let fields = [
+            (app.as_deref(), "app"),
+            (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
+            (clock, "00:00:00Z"),
+            (Some(value.as_str()), "1"),
+            (options.route.as_deref(), "route"),
+            (options.status.as_deref(), "200"),
+        ];
+        let example: Map<String, Value> =
+            fields.into_iter().filter_map(|(name, text)| Some((name?.to_owned(), Value::from(text)))).collect();
+        let example = format!("{}\n", Value::Object(example));
+        let plan = options.recognise_lines(example.as_bytes(), true).map_err(|error| {
+            // The start of the message describes the example, which the user has never seen.
+            error.message.split_once(", but ").map_or(error.message.as_str(), |(_, why)| why).to_owned()
+        })?;
+        Ok(Mapper { layout: plan.layout, app: app.as_deref().map(Name::new), time: Name::new(date) })
+    }
+
+    /// Also reads the weight of each event from this field, if one is given.
+    pub fn with_weights(self, field: Option<&str>) -> Mapper {
+        Mapper { layout: self.layout.with_weights(field), ..self }
+    }
+
+    pub(super) fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    /// Adds the record's key and timestamp to the object in `lines[start..]`, if that lacks the app or the time.
+    pub(super) fn add_missing_fields(&self, lines: &mut Vec<u8>, start: usize, record: &Record<'_>) {
+        let object = &lines[start..];
+        let [b'{', inside @ .., b'}'] = object else { return };
+        let is_flat = memchr::memchr2(b'{', b'\\', inside).is_none();
+        let is_missing = |name: &Name| !if is_flat { name.is_in_flat(object) } else { has_path(object, &name.path) };
+        let app = self.app.as_ref().zip(record.key).filter(|(name, _)| is_missing(name));
+        // A key that cannot be an app is left out, so the record is rejected for its missing app.
+        let app = app.and_then(|(name, key)| {
+            Some((name, std::str::from_utf8(key).ok().filter(|key| key.len() <= APP_ID_BYTES_MAX)?))
+        });
+        let needs_time = record.timestamp_ms >= 0 && is_missing(&self.time);
+        if let Some((name, key)) = app {
+            name.add_to(lines, key);
+        }
+        if needs_time {
+            self.time.add_to(lines, record.timestamp_ms);
+        }
+    }
+}
+
+impl Name {
+    fn new(path: &str) -> Name {
+        Name { path: path.to_owned(), quoted: Finder::new(Value::from(path).to_string().as_bytes()).into_owned() }
+    }
+
+    /// Like [`has_path`] for an object without inner objects and escapes, without parsing it.
+    fn is_in_flat(&self, object: &[u8]) -> bool {
+        let is_name = |at: usize| object[at + self.quoted.needle().len()..].trim_ascii_start().starts_with(b":");
+        self.quoted.find_iter(object).any(is_name)
+    }
+
+    /// Adds this field to the object with which `lines` ends. The readers also accept a dotted path as one name.
+    fn add_to(&self, lines: &mut Vec<u8>, value: impl serde::Serialize) {
+        lines.pop();
+        if !lines.trim_ascii_end().ends_with(b"{") {
+            lines.push(b',');
+        }
+        lines.extend_from_slice(self.quoted.needle());
+        lines.push(b':');
+        serde_json::to_writer(&mut *lines, &value).expect("writing to memory does not fail");
+        lines.push(b'}');
+    }
+}
+
+/// Returns whether an object has a field at this path. Invalid JSON counts as having it, so that it is reported as it was sent.
+fn has_path(object: &[u8], path: &str) -> bool {
+    serde_json::Deserializer::from_slice(object).deserialize_map(HasPath(path)).unwrap_or(true)
+}
+
+struct HasPath<'p>(&'p str);
+
+impl<'a> Visitor<'a> for HasPath<'_> {
+    type Value = bool;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<bool, A::Error> {
+        let mut is_found = false;
+        while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
+            let unescaped: String;
+            let mut name = name.get().trim_matches('"');
+            if name.contains('\\') {
+                unescaped = serde_json::from_str(&format!("\"{name}\"")).unwrap_or_default();
+                name = &unescaped;
+            }
+            is_found |= self.0.strip_prefix(name).is_some_and(|rest| match rest.strip_prefix('.') {
+                Some(inner) => value.get().starts_with('{') && has_path(value.get().as_bytes(), inner),
+                None => rest.is_empty(),
+            });
+        }
+        Ok(is_found)
+    }
+}

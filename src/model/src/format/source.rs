@@ -1,0 +1,226 @@
+//! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit. Both need [`super::LEVEL_KAFKA`].
+//!
+//! The definitions are a sealed layout (version 1, CRC32C) of [`SourceDefinitions`] in postcard. A [`SourceRange`] is the identity of a
+//! part in an events entry:
+//!
+//! | field of the identity | meaning |
+//! |---|---|
+//! | producer | two spaces, `source `, the source's ID in 16 hexadecimal digits, `/`, and the topic partition in decimal |
+//! | sequence | the first offset |
+//! | body hash | the offset after the last one |
+
+use super::codec::{self, Error};
+use crate::domain::{Identity, ProducerId, SLOTS, SOURCE_PREFIX, Sequence, TimeLimits};
+use bytes::Bytes;
+use cluster_base::Secret;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+const LAYOUT: &str = "source definitions";
+const VERSION: u8 = 1;
+
+/// Identifies a source. It is random, so a source that gets the name of a removed one does not get its offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SourceId(pub u64);
+
+/// An offset for each partition of a topic.
+pub type TopicOffsets = BTreeMap<i32, u64>;
+
+/// All sources of a cluster, by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceDefinitions(pub BTreeMap<String, SourceDefinition>);
+
+/// What a source reads, and whether it should run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceDefinition {
+    /// The ID under which partitions store its offsets.
+    pub id: SourceId,
+    /// How to reach Kafka.
+    pub brokers: Brokers,
+    /// The ID of the Kafka cluster, if its brokers report one. Offsets mean nothing in another cluster.
+    pub kafka_cluster: Option<String>,
+    /// The topic.
+    pub topic: String,
+    /// The field mapping, by the parameter names of `POST /v1/events`. It never changes, because it selects each record's partition.
+    pub fields: BTreeMap<String, String>,
+    /// The patterns of the routes that are left out.
+    pub exclude: Vec<String>,
+    /// Records before these offsets are not read. A topic partition that is not listed starts at 0.
+    pub start: TopicOffsets,
+    /// Whether it should run.
+    pub mode: SourceMode,
+}
+
+/// Whether a source should run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceMode {
+    /// It should.
+    Active,
+    /// An operator has paused it.
+    Paused,
+    /// Its reader cannot continue, for this reason.
+    Stopped(String),
+}
+
+/// How to connect to a Kafka cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Brokers {
+    /// The bootstrap brokers, each as `host:port`.
+    pub addresses: Vec<String>,
+    /// Whether connections use TLS.
+    pub tls: bool,
+    /// The CA certificates in PEM; `None` for those of the node's operating system.
+    pub ca: Option<String>,
+    /// The login, if the brokers require one.
+    pub sasl: Option<Sasl>,
+}
+
+/// A SASL login.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sasl {
+    /// The mechanism.
+    pub mechanism: SaslMechanism,
+    /// The user name.
+    #[serde(with = "revealed")]
+    pub username: Secret,
+    /// The password.
+    #[serde(with = "revealed")]
+    pub password: Secret,
+}
+
+/// A SASL mechanism.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub enum SaslMechanism {
+    /// Sends the password itself.
+    #[serde(rename = "PLAIN")]
+    Plain,
+    /// SCRAM with SHA-256.
+    #[serde(rename = "SCRAM-SHA-256")]
+    ScramSha256,
+    /// SCRAM with SHA-512.
+    #[serde(rename = "SCRAM-SHA-512")]
+    ScramSha512,
+}
+
+/// The offsets of one topic partition that a part of an entry covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SourceRange {
+    /// The source.
+    pub source: SourceId,
+    /// The topic partition.
+    pub topic_partition: i32,
+    /// The offsets, including those of records that gave the part no event.
+    pub offsets: Range<u64>,
+}
+
+impl SourceId {
+    /// Returns the slot whose partition's leader runs the reader.
+    pub fn slot(self) -> usize {
+        (self.0 % u64::from(SLOTS)) as usize
+    }
+
+    /// Returns the start of the producer IDs of its ranges. The topic partition follows.
+    pub fn producer_prefix(self) -> String {
+        format!("{SOURCE_PREFIX}{:016x}/", self.0)
+    }
+}
+
+impl SourceDefinitions {
+    /// Writes them, including their credentials.
+    pub fn encode(&self) -> Bytes {
+        codec::seal_value(VERSION, self)
+    }
+
+    /// Reads them. A cluster that never had a source has no bytes.
+    pub fn decode(bytes: &[u8]) -> Result<SourceDefinitions, Error> {
+        if bytes.is_empty() {
+            return Ok(SourceDefinitions::default());
+        }
+        codec::open(LAYOUT, VERSION, bytes)?.last_value()
+    }
+}
+
+impl SaslMechanism {
+    /// Returns its name in the SASL registry.
+    pub fn name(self) -> &'static str {
+        match self {
+            SaslMechanism::Plain => "PLAIN",
+            SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
+            SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
+        }
+    }
+}
+
+impl SourceRange {
+    /// Returns the identity of a part that covers this range.
+    pub fn identity(&self) -> Identity {
+        let name = format!("{}{}", self.source.producer_prefix(), self.topic_partition);
+        Identity {
+            producer: ProducerId::new(&name).expect("the name is short and printable"),
+            sequence: Sequence(self.offsets.start),
+            body_hash: self.offsets.end,
+            limits: TimeLimits::NONE,
+        }
+    }
+
+    /// Returns the offsets in an identity; `None` if it is not that of a range.
+    pub fn offsets_of(identity: &Identity) -> Option<Range<u64>> {
+        identity.producer.is_of_source().then_some(identity.sequence.0..identity.body_hash)
+    }
+}
+
+/// [`Secret`] has no serialization of its own, so that no response can contain one by accident.
+mod revealed {
+    use cluster_base::Secret;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(secret: &Secret, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(secret.reveal())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Secret, D::Error> {
+        String::deserialize(deserializer).map(Secret::new)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{Entry, EventsEntry, Part, golden};
+
+    fn definitions() -> SourceDefinitions {
+        let (username, password) = (Secret::new("alice"), Secret::new("hunter2"));
+        let sasl = Some(Sasl { mechanism: SaslMechanism::ScramSha512, username, password });
+        let definition = SourceDefinition {
+            id: SourceId(7),
+            brokers: Brokers { addresses: vec!["kafka:9092".to_owned()], tls: true, ca: Some("pem".to_owned()), sasl },
+            kafka_cluster: Some("c".to_owned()),
+            topic: "events".to_owned(),
+            fields: [("unit".to_owned(), "s".to_owned())].into(),
+            exclude: vec!["/ping".to_owned()],
+            start: [(0, 5), (1, 300)].into(),
+            mode: SourceMode::Stopped("why".to_owned()),
+        };
+        SourceDefinitions([("shop".to_owned(), definition)].into())
+    }
+
+    #[test]
+    fn layouts_never_change() {
+        golden::check("source-definitions-v1", &definitions().encode());
+        assert_eq!(SourceDefinitions::decode(&golden::read("source-definitions-v1")), Ok(definitions()));
+        assert_eq!(SourceDefinitions::decode(&[]), Ok(SourceDefinitions::default()));
+
+        let identity = SourceRange { source: SourceId(7), topic_partition: 12, offsets: 5..300 }.identity();
+        assert_eq!(SourceRange::offsets_of(&identity), Some(5..300));
+        let parts = vec![Part { identity: Some(identity), events: 0, batch: Bytes::new() }];
+        let entry = Entry::Events(EventsEntry { edge: 1, edge_sequence: 2, stamp_ms: 3, parts });
+        golden::check("source-range-v1", &entry.encode());
+    }
+
+    #[test]
+    fn debug_output_has_no_credentials() {
+        let text = format!("{:?}", definitions());
+        assert!(!text.contains("alice") && !text.contains("hunter2"), "{text}");
+    }
+}

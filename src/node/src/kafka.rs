@@ -1,0 +1,131 @@
+//! Connects the port for Kafka producers to the write path, the API keys and the cluster.
+
+use super::brokers::Brokers;
+use super::certificates::{Files, ReadFile};
+use super::host::ProductHost;
+use cluster::Cluster;
+use cluster::environment::{Environment, Listener};
+use cluster::tls::Tls;
+use hourmark_config::NodeConfig;
+use hourmark_ingest::Intake;
+use hourmark_kafka::bad_records::BadRecords;
+use hourmark_kafka::broker::{Context, Warnings};
+use hourmark_kafka::values::Mapper;
+use hourmark_metrics::{KafkaMetrics, Metrics};
+use hourmark_server::access::KeyGate;
+use hourmark_server::kafka::Server;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Why the port cannot be opened.
+pub enum OpenError {
+    /// A setting is invalid.
+    Configuration(String),
+    /// The address is not available.
+    Listen(String),
+}
+
+/// A node's part in Kafka's protocol.
+pub struct Kafka {
+    /// The sample of bad records, which a node has also without the port.
+    pub bad_records: BadRecords,
+    environment: Environment,
+    metrics: KafkaMetrics,
+    bound: Option<Bound>,
+    server: Option<Server>,
+}
+
+/// A port that listens, but does not accept connections yet.
+struct Bound {
+    listener: Box<dyn Listener>,
+    advertised_address: String,
+    tls: Option<Tls>,
+    mapper: Mapper,
+    topics: Vec<String>,
+    partitions: u16,
+    open_files_max: usize,
+}
+
+impl Kafka {
+    /// Checks the settings and listens, if `kafka_addr` is given. A mistake thus stops the node before it joins a cluster.
+    pub async fn open(
+        config: &NodeConfig,
+        environment: &Environment,
+        read_file: &ReadFile,
+        metrics: &Metrics,
+    ) -> Result<Kafka, OpenError> {
+        let bound = match config.kafka.address.is_empty() {
+            true => None,
+            false => Some(bind(config, environment, read_file, metrics).await?),
+        };
+        Ok(Kafka {
+            bad_records: BadRecords::new(environment.clock.clone(), metrics.ingest.clone()),
+            environment: environment.clone(),
+            metrics: metrics.kafka.clone(),
+            bound,
+            server: None,
+        })
+    }
+
+    /// Serves producers from now on, and tells the other nodes so.
+    pub fn serve(&mut self, cluster: &Cluster, host: &ProductHost, intake: &Intake, gate: &KeyGate) {
+        let Some(bound) = self.bound.take() else { return };
+        tracing::info!(address = %bound.advertised_address, "accepting Kafka producers");
+        host.advertise_kafka(bound.advertised_address.clone());
+        let context = Context {
+            environment: self.environment.clone(),
+            intake: intake.clone(),
+            gate: Arc::new(gate.clone()),
+            directory: Brokers::start(&self.environment, cluster, &bound.advertised_address),
+            mapper: Arc::new(bound.mapper),
+            topics: bound.topics,
+            partitions: bound.partitions,
+            bad_records: self.bad_records.clone(),
+            metrics: self.metrics.clone(),
+            warnings: Warnings::default(),
+        };
+        self.server = Some(Server::start(bound.listener, bound.tls, bound.open_files_max, context));
+    }
+
+    /// Waits at most `grace` for the requests in progress, and returns whether all have finished.
+    pub async fn shutdown(&self, grace: Duration) -> bool {
+        match &self.server {
+            Some(server) => server.shutdown(grace).await,
+            None => true,
+        }
+    }
+}
+
+async fn bind(
+    config: &NodeConfig,
+    environment: &Environment,
+    read_file: &ReadFile,
+    metrics: &Metrics,
+) -> Result<Bound, OpenError> {
+    let settings = &config.kafka;
+    let options = settings.options().map_err(OpenError::Configuration)?;
+    // The readers name the flags of `hourmark send`, and the settings have the same names with a prefix.
+    let mapper = Mapper::new(&options).map_err(|why| OpenError::Configuration(why.replace("--", "--kafka-")))?;
+    let tls = match Files::of_http(&config.base, read_file) {
+        Some(files) => {
+            Some(files.follow(environment, metrics.access.expiry[0].clone()).await.map_err(OpenError::Configuration)?)
+        }
+        None => None,
+    };
+    let cannot_listen = |error: std::io::Error| {
+        let address = &settings.address;
+        OpenError::Listen(format!("cannot listen for Kafka on {address}: {error}; choose another --kafka-addr"))
+    };
+    let listener = environment.network.listen(&settings.address).await.map_err(cannot_listen)?;
+    let address = listener.local_address().map_err(cannot_listen)?;
+    let (_, port) = address.rsplit_once(':').unwrap_or_default();
+    Ok(Bound {
+        listener,
+        advertised_address: config.advertised_kafka_address(port),
+        tls,
+        mapper,
+        topics: settings.topics.clone(),
+        partitions: settings.partitions,
+        open_files_max: config.base.open_files_max,
+    })
+}

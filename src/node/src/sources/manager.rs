@@ -1,0 +1,259 @@
+//! Implements the routes for sources.
+
+use super::definitions::Definitions;
+use super::messages;
+use async_trait::async_trait;
+use cluster::Secret;
+use futures::future::join_all;
+use hourmark_api::{
+    SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
+};
+use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic};
+use hourmark_model::format::{
+    Brokers, LEVEL_KAFKA, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets,
+};
+use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Each running source may hold some tens of megabytes of the budget for writes.
+const SOURCES_MAX: usize = 32;
+/// Longer than the timeout of one connection, whose error says more, and shorter than an attempt of the command line.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+
+pub struct Manager {
+    pub definitions: Definitions,
+}
+
+#[async_trait]
+impl SourceManager for Manager {
+    async fn list(&self) -> Vec<SourceResponse> {
+        let (_, SourceDefinitions(sources)) = self.definitions.get();
+        join_all(sources.into_iter().map(|(name, source)| self.describe(name, source))).await
+    }
+
+    async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
+        let SourceRequest { brokers: addresses, topic, from, tls, ca, sasl, fields, exclude } = request;
+        consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
+        if self.definitions.cluster.feature_level() < LEVEL_KAFKA {
+            return Err(SourceError::FeatureLevel);
+        }
+        let brokers = Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) };
+        let position = if from == SourceStart::Latest { Position::Stable } else { Position::Earliest };
+        let (kafka_cluster, start) = self.look_up(&brokers, &topic, position).await?;
+        let id = SourceId(self.definitions.environment.entropy.next_u64());
+        let new =
+            SourceDefinition { id, brokers, kafka_cluster, topic, fields, exclude, start, mode: SourceMode::Active };
+        self.definitions.change(|sources| add(sources, name, &new)).await
+    }
+
+    async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError> {
+        let not_found = || SourceError::NotFound(name.to_owned());
+        if !self.definitions.get().1.0.contains_key(name) && self.definitions.cluster.feature_level() >= LEVEL_KAFKA {
+            // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
+            self.definitions.change(|_| Ok(())).await?;
+        }
+        let (_, SourceDefinitions(mut known)) = self.definitions.get();
+        let known = known.remove(name).ok_or_else(not_found)?;
+        let earliest = match action {
+            SourceAction::ResumeSkippingMissing => self.offsets_of(&known, Position::Earliest).await?,
+            SourceAction::ResumeAt { partition, offset } => {
+                checked_start(&self.offsets_of(&known, Position::End).await?, partition, offset)?
+            }
+            SourceAction::Pause | SourceAction::Resume | SourceAction::Remove => TopicOffsets::new(),
+        };
+        let changed = self.definitions.change(|sources| {
+            let source = sources.0.get_mut(name).filter(|source| source.id == known.id).ok_or_else(not_found)?;
+            match action {
+                SourceAction::Pause => source.mode = SourceMode::Paused,
+                SourceAction::Resume | SourceAction::ResumeSkippingMissing | SourceAction::ResumeAt { .. } => {
+                    resume(source, &earliest);
+                }
+                SourceAction::Remove => drop(sources.0.remove(name)),
+            }
+            Ok(())
+        });
+        changed.await
+    }
+}
+
+impl Manager {
+    /// Returns the ID of the Kafka cluster, and the offsets of a position in the topic.
+    async fn look_up(
+        &self,
+        brokers: &Brokers,
+        topic: &str,
+        position: Position,
+    ) -> Result<(Option<String>, TopicOffsets), SourceError> {
+        let lookup = async {
+            let mut topic = Topic::open(&self.definitions.environment, brokers, topic).await?;
+            let offsets = topic.offsets(position).await?;
+            Ok::<_, String>((topic.cluster_id().map(str::to_owned), offsets))
+        };
+        let found = timeout(LOOKUP_TIMEOUT, lookup).await;
+        found.unwrap_or_else(|_| Err("the brokers did not respond in time".to_owned())).map_err(SourceError::Kafka)
+    }
+
+    /// Returns the offsets of a position in the topic of a source, unless its brokers now belong to another cluster.
+    async fn offsets_of(&self, source: &SourceDefinition, position: Position) -> Result<TopicOffsets, SourceError> {
+        let (kafka_cluster, offsets) = self.look_up(&source.brokers, &source.topic, position).await?;
+        if kafka_cluster != source.kafka_cluster {
+            let why = format!("the brokers belong to another Kafka cluster now; to read it, {HOW_TO_REPLACE}");
+            return Err(SourceError::Kafka(why));
+        }
+        Ok(offsets)
+    }
+
+    async fn describe(&self, name: String, source: SourceDefinition) -> SourceResponse {
+        let mut reader = None;
+        if source.mode == SourceMode::Active {
+            reader = messages::progress(&self.definitions.cluster, self.definitions.home(source.id), source.id).await;
+        }
+        let node = reader.as_ref().map(|(node, _)| node.0);
+        let progress = reader.map(|(_, progress)| progress).unwrap_or_default();
+        let (state, error) = match source.mode {
+            SourceMode::Paused => (SourceState::Paused, None),
+            SourceMode::Stopped(reason) => (SourceState::Stopped, Some(reason)),
+            SourceMode::Active if progress.is_running => (SourceState::Running, None),
+            SourceMode::Active if progress.error.is_some() => (SourceState::Retrying, progress.error.clone()),
+            SourceMode::Active => (SourceState::Starting, None),
+        };
+        let partitions = progress.partitions.iter().map(|(partition, read)| SourcePartition {
+            partition: *partition,
+            offset: read.offset,
+            end_offset: read.end,
+        });
+        SourceResponse {
+            status: SourceStatus {
+                name,
+                topic: source.topic,
+                state,
+                node,
+                lag_records: progress.lag(),
+                accepted: node.and(Some(progress.accepted)),
+                rejected: node.and(Some(progress.rejected)),
+                last_rejection: progress.last_rejection.clone(),
+                error,
+            },
+            brokers: source.brokers.addresses,
+            tls: source.brokers.tls,
+            sasl: source.brokers.sasl.map(|sasl| sasl.mechanism),
+            fields: source.fields,
+            exclude: source.exclude,
+            partitions: partitions.collect(),
+        }
+    }
+}
+
+fn login(SaslRequest { mechanism, username, password }: SaslRequest) -> Sasl {
+    Sasl { mechanism, username: Secret::new(username), password: Secret::new(password) }
+}
+
+fn add(sources: &mut SourceDefinitions, name: &str, new: &SourceDefinition) -> Result<SourceChange, SourceError> {
+    if let Some(existing) = sources.0.get_mut(name) {
+        if !has_same_events(existing, new) {
+            return Err(SourceError::Exists(format!(
+                "source {name} already exists with another Kafka cluster, topic or field mapping; choose another \
+                 name, or {HOW_TO_REPLACE}"
+            )));
+        }
+        existing.brokers = new.brokers.clone();
+        return Ok(SourceChange { created: existing.id == new.id });
+    }
+    if let Some((other, _)) = sources.0.iter().find(|(_, other)| has_same_events(other, new)) {
+        let why = format!("source {other} already reads this topic, so its events would count twice");
+        return Err(SourceError::Exists(why));
+    }
+    if sources.0.len() >= SOURCES_MAX {
+        return Err(SourceError::TooMany(SOURCES_MAX));
+    }
+    sources.0.insert(name.to_owned(), new.clone());
+    Ok(SourceChange { created: true })
+}
+
+fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
+    one.kafka_cluster == other.kafka_cluster
+        && one.topic == other.topic
+        && one.fields == other.fields
+        && one.exclude == other.exclude
+}
+
+/// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
+fn checked_start(ends: &TopicOffsets, partition: i32, offset: u64) -> Result<TopicOffsets, SourceError> {
+    let why = match ends.get(&partition) {
+        Some(end) if offset <= *end => return Ok([(partition, offset)].into()),
+        Some(end) => format!("partition {partition} ends at offset {end}"),
+        None => format!("the topic has no partition {partition}"),
+    };
+    Err(SourceError::Kafka(format!("{why}: use the position that `hourmark source list` names")))
+}
+
+/// Raises the start offsets to `earliest`. A start below a stored offset has no effect, so nothing is read twice.
+fn resume(source: &mut SourceDefinition, earliest: &TopicOffsets) {
+    source.mode = SourceMode::Active;
+    for (partition, offset) in earliest {
+        let start = source.start.entry(*partition).or_default();
+        *start = (*start).max(*offset);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(id: u64, broker: &str, topic: &str) -> SourceDefinition {
+        SourceDefinition {
+            id: SourceId(id),
+            brokers: Brokers { addresses: vec![broker.to_owned()], tls: false, ca: None, sasl: None },
+            kafka_cluster: Some("cluster".to_owned()),
+            topic: topic.to_owned(),
+            fields: Default::default(),
+            exclude: Vec::new(),
+            start: [(0, id)].into(),
+            mode: SourceMode::Active,
+        }
+    }
+
+    #[test]
+    fn adding_a_source_again_replaces_only_its_brokers() {
+        let mut sources = SourceDefinitions::default();
+        assert_eq!(add(&mut sources, "shop", &source(1, "old:9092", "t")), Ok(SourceChange { created: true }));
+        assert_eq!(add(&mut sources, "shop", &source(2, "new:9092", "t")), Ok(SourceChange { created: false }));
+        assert_eq!(sources.0["shop"], source(1, "new:9092", "t"));
+    }
+
+    #[test]
+    fn a_source_skips_only_forwards_and_within_its_topic() {
+        let ends = TopicOffsets::from([(0, 20)]);
+        assert!(checked_start(&ends, 0, 21).is_err() && checked_start(&ends, 1, 0).is_err());
+        let mut skipping = source(5, "k:9092", "t");
+        for (offset, start) in [(3, 5), (20, 20)] {
+            resume(&mut skipping, &checked_start(&ends, 0, offset).unwrap());
+            assert_eq!(skipping.start[&0], start);
+        }
+    }
+
+    #[test]
+    fn replacing_a_source_comes_with_a_warning_about_counting_twice() {
+        let mut sources = SourceDefinitions::default();
+        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
+        let error = add(&mut sources, "shop", &source(2, "k:9092", "u")).unwrap_err().to_string();
+        assert!(error.contains("--from latest"), "{error}");
+    }
+
+    #[test]
+    fn a_source_that_would_count_twice_or_reuse_offsets_is_rejected() {
+        let mut sources = SourceDefinitions::default();
+        add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
+        let same = source(2, "k:9092", "t");
+        let remapped = SourceDefinition { fields: [("app".to_owned(), "a".to_owned())].into(), ..same.clone() };
+        let moved = SourceDefinition { kafka_cluster: Some("other".to_owned()), ..same.clone() };
+        for (name, new) in [("copy", same), ("shop", remapped), ("shop", moved), ("shop", source(2, "k:9092", "u"))] {
+            assert!(matches!(add(&mut sources, name, &new), Err(SourceError::Exists(_))), "{new:?}");
+        }
+        for number in 1..=SOURCES_MAX {
+            let name = number.to_string();
+            assert_eq!(add(&mut sources, &name, &source(3, "k:9092", &name)).is_ok(), number < SOURCES_MAX);
+        }
+    }
+}

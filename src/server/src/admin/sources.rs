@@ -1,0 +1,63 @@
+//! What the routes for sources need from the rest of the node.
+
+use async_trait::async_trait;
+use hourmark_api::{SourceChange, SourceRequest, SourceResponse};
+
+/// Manages the sources, which read Kafka topics. `src/node` implements it.
+#[async_trait]
+pub trait SourceManager: Send + Sync + 'static {
+    /// Returns all sources, sorted by name.
+    async fn list(&self) -> Vec<SourceResponse>;
+
+    /// Adds a source after connecting to its topic. If it exists with this topic and mapping, replaces its brokers and credentials.
+    async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError>;
+
+    /// Changes a source that exists.
+    async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError>;
+}
+
+/// A change to a source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SourceAction {
+    /// Stops reading, and keeps the offsets.
+    Pause,
+    /// Continues at the stored offsets.
+    Resume,
+    /// Continues at the stored offsets, or at the oldest record where Kafka has deleted those.
+    ResumeSkippingMissing,
+    /// Continues at the stored offsets, but in one partition not before an offset.
+    ResumeAt {
+        /// The partition of the topic.
+        partition: i32,
+        /// The first offset that is not skipped.
+        offset: u64,
+    },
+    /// Removes the source. Its events stay.
+    Remove,
+}
+
+/// Why a source was not changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SourceError {
+    /// The field mapping is invalid.
+    #[error("{0}")]
+    InvalidFields(String),
+    /// No source has this name.
+    #[error("source {0} does not exist")]
+    NotFound(String),
+    /// The request contradicts a source that exists.
+    #[error("{0}")]
+    Exists(String),
+    /// The cluster has this many sources, which is the limit.
+    #[error("the cluster has reached its limit of {0} sources: remove unused sources")]
+    TooMany(usize),
+    /// Some nodes would not understand it.
+    #[error("sources require feature level 6: run `hourmark status` to find the nodes that need an upgrade")]
+    FeatureLevel,
+    /// The brokers cannot be reached, reject the login, or do not have the topic.
+    #[error("{0}")]
+    Kafka(String),
+    /// The metadata group has not responded.
+    #[error("{0}; the change may or may not have been applied")]
+    Unavailable(String),
+}
