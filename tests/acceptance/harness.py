@@ -14,6 +14,7 @@ import urllib.request
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/hourmark"))
 LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
+LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
 
 
 def say(text):

@@ -291,6 +291,33 @@ tests:
         eval_time: 30m
         exp_samples: []
 
+  - name: a stopped source is reported although it moves to another node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x12}
+      - {series: 'hourmark_source_running{job="hourmark", instance="a", source="shop"}', values: 0x5 stale}
+      - {series: 'hourmark_source_paused{job="hourmark", instance="a", source="shop"}', values: 0x5 stale}
+      - {series: 'hourmark_source_running{job="hourmark", instance="b", source="shop"}', values: _x6 0x6}
+      - {series: 'hourmark_source_paused{job="hourmark", instance="b", source="shop"}', values: _x6 0x6}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="HourmarkSourceNotRunning", job="hourmark", source="shop"}', value: 1}
+
+  - name: a paused source, or one that retries while a broker restarts, is quiet
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x20}
+      - {series: 'hourmark_source_running{job="hourmark", instance="a", source="paused"}', values: 0x20}
+      - {series: 'hourmark_source_paused{job="hourmark", instance="a", source="paused"}', values: 1x20}
+      - {series: 'hourmark_source_running{job="hourmark", instance="a", source="shop"}', values: 1 0x5 1x13}
+      - {series: 'hourmark_source_paused{job="hourmark", instance="a", source="shop"}', values: 0x20}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
   - name: an unfinished upgrade
     interval: 1m
     input_series:
