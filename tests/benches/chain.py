@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Side by side: Kafka, Spark Structured Streaming and Cassandra one after the other; three Hourmark nodes do the work of all three.
 
-    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--jars target/chain] [--binary target/dist/hourmark]
+    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--binary target/dist/hourmark]
 
 Needs Java 17, Maven and kcat (Debian: apt-get install openjdk-17-jre-headless maven kcat), `pip install pyspark==4.3.0 cassandra-driver`
-and 8 GiB of free memory. Maven fetches Kafka and Cassandra once, into the folder that --jars names. Both get the same file, a fifth more
+and 8 GiB of free memory. Maven fetches Kafka and Cassandra once, into ~/.cache/hourmark/jars. Both get the same file, a fifth more
 events than are measured: those come first and warm up. Hourmark's come in whole requests, so --events should be a multiple of 250k.
 
 The chain: kcat sends to three brokers, Spark aggregates the events by hour, and its driver writes the results to Cassandra. Its time runs
@@ -26,7 +26,6 @@ import json
 import math
 import os
 import pathlib
-import shutil
 import signal
 import socket
 import subprocess
@@ -37,7 +36,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING
 
 import side_by_side
-from side_by_side import Processes, Results, aggregated, bench, count, cpu
+from side_by_side import Processes, Results, aggregated, bench, count, cpu, kafka_cluster
 
 if TYPE_CHECKING:
     import argparse
@@ -50,24 +49,9 @@ Hours = dict[tuple[str, str, int], Sequence[float]]  # by app, date and hour
 CORES = os.cpu_count() or 1
 PIP = "pip install pyspark==4.3.0 cassandra-driver"
 JARS = {
-    "kafka": ["org.apache.kafka:kafka_2.13:4.4.0", "org.slf4j:slf4j-simple:1.7.36"],
     "cassandra": ["org.apache.cassandra:cassandra-all:5.0.9"],
     "spark": ["org.apache.spark:spark-sql-kafka-0-10_2.13:4.3.0"],
 }
-
-# A broker that is a controller, too. A message has three copies, of which two at least are there when it is acked.
-KAFKA = """
-process.roles=broker,controller
-node.id={number}
-listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}
-controller.listener.names=CONTROLLER
-controller.quorum.voters={voters}
-log.dirs={directory}/kafka-{number}
-num.partitions={cores}
-default.replication.factor=3
-min.insync.replicas=2
-"""
-KAFKA_JAVA = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 
 # kcat sends large, compressed batches, with many messages in transit.
 KCAT = {"acks": "all", "enable.idempotence": "true", "linger.ms": 20, "batch.size": 1_000_000, "queue.buffering.max.messages": 500_000,
@@ -117,24 +101,21 @@ SPARK = {
 }
 
 
-def fetch(folder: pathlib.Path) -> None:
-    """Lets Maven download what is missing into folder/kafka, folder/cassandra and folder/spark."""
-    folder.mkdir(parents=True, exist_ok=True)
-    for name, artifacts in JARS.items():
-        wanted = "".join("<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version></dependency>".format(
-            *artifact.split(":")) for artifact in artifacts)
-        project = ("<project><modelVersion>4.0.0</modelVersion><groupId>bench</groupId><artifactId>jars</artifactId><version>1</version>"
-                   f"<packaging>pom</packaging><dependencies>{wanted}</dependencies></project>")
-        complete, begun = folder / f"{name}.xml", folder / f"{name}.begun.xml"
-        if complete.exists() and complete.read_text() == project:
-            continue
-        maven = side_by_side.program("mvn", "Debian: apt-get install maven")
-        side_by_side.say(f"fetching {', '.join(artifacts)}")
-        shutil.rmtree(folder / name, ignore_errors=True)
-        begun.write_text(project)
-        subprocess.run([maven, "-q", "-B", "-f", begun, "dependency:copy-dependencies", "-DincludeScope=runtime",
-                        f"-DoutputDirectory={folder / name}"], check=True, stdout=sys.stderr)
-        begun.rename(complete)
+def jars(name: str) -> pathlib.Path:
+    """The folder with the jars of Cassandra, or with those that Spark needs for Kafka."""
+    return kafka_cluster.install(name, JARS[name])
+
+
+def install() -> None:
+    """Checks that the programs and Python modules are there, and lets Maven download the missing jars."""
+    side_by_side.program("java", "Debian: apt-get install openjdk-17-jre-headless")
+    side_by_side.program("mvn", "Debian: apt-get install maven")
+    side_by_side.program("kcat", "Debian: apt-get install kcat")
+    side_by_side.module("cassandra", PIP)
+    if side_by_side.module("pyspark", PIP).__version__ != "4.3.0":
+        side_by_side.skip("PySpark 4.3.0, which fits the other versions,", PIP)
+    for name in JARS:
+        jars(name)
 
 
 def exact(path: pathlib.Path) -> Hours:
@@ -168,15 +149,15 @@ def write_messages(events: IO[bytes], number: int, size: int, path: pathlib.Path
 class Servers(Processes):
     """Java processes with one log and one scratch folder."""
 
-    def __init__(self, directory: pathlib.Path, jars: pathlib.Path) -> None:
+    def __init__(self, directory: pathlib.Path) -> None:
         super().__init__()
-        self.directory, self.jars, self.log = directory, jars, directory / "log"
+        self.directory, self.log = directory, directory / "log"
         # So that a killed process leaves no files elsewhere.
         self.scratch = ["-XX:+PerfDisableSharedMem", f"-Djava.io.tmpdir={directory}"]
 
     def java(self, name: str, *arguments: object) -> list[str]:
         """The command for a program of the jars in a folder."""
-        return ["java", *self.scratch, "-cp", f"{self.jars / name}/*", *map(str, arguments)]
+        return ["java", *self.scratch, "-cp", f"{jars(name)}/*", *map(str, arguments)]
 
     def wait(self, what: str, ready: Callable[[], object]) -> None:
         deadline = time.monotonic() + 300
@@ -186,25 +167,9 @@ class Servers(Processes):
             time.sleep(0.2)
 
 
-def start_kafka(servers: Servers, base_port: int) -> str:
-    """Three brokers with the topic `events`; their addresses."""
-    brokers = ",".join(f"127.0.0.1:{base_port + number}" for number in (1, 2, 3))
-    voters = ",".join(f"{number}@127.0.0.1:{base_port + 3 + number}" for number in (1, 2, 3))
-    for number in (1, 2, 3):
-        config = servers.directory / f"kafka-{number}.properties"
-        config.write_text(KAFKA.format(number=number, client=base_port + number, controller=base_port + 3 + number, voters=voters,
-                                       directory=servers.directory, cores=CORES))
-        with servers.log.open("ab") as log:
-            subprocess.run(servers.java("kafka", "kafka.tools.StorageTool", "format", "-t", "aG91cm1hcmstYmVuY2gtMQ", "-c", config),
-                           check=True, stdout=log, stderr=log)
-            servers.start(servers.java("kafka", *KAFKA_JAVA, "kafka.Kafka", config), log)
-
-    def has_topic() -> bool:
-        """Asking for the topic creates it, as soon as all three brokers have found each other."""
-        asked = subprocess.run(["kcat", "-L", "-b", brokers, "-t", "events"], capture_output=True, text=True, check=False)
-        return f"with {CORES} partitions" in asked.stdout
-    servers.wait("Kafka", has_topic)
-    return brokers
+def three_brokers(directory: pathlib.Path, base_port: int) -> kafka_cluster.KafkaCluster:
+    """A message has three copies, of which two at least are there when it is acked."""
+    return kafka_cluster.KafkaCluster(directory, base_port + 1, 3, jvm=kafka_cluster.JVM_FOR_BENCHMARKS)
 
 
 @contextlib.contextmanager
@@ -214,7 +179,7 @@ def start_cassandra(servers: Servers, storage: int, client: int) -> Iterator[Ses
     config.write_text(CASSANDRA.format(storage=storage, client=client))
     logback.write_text(LOGBACK)
     opens = [f"--add-opens={package}=ALL-UNNAMED" for package in CASSANDRA_OPENS.split()]
-    agent = next((servers.jars / "cassandra").glob("jamm-*.jar"))
+    agent = next(jars("cassandra").glob("jamm-*.jar"))
     with servers.log.open("ab") as log:
         servers.start(servers.java("cassandra", *CASSANDRA_JAVA, *opens, f"-javaagent:{agent}", f"-Dcassandra.config=file://{config}",
                                    f"-Dcassandra.storagedir={servers.directory}/cassandra", f"-Dlogback.configurationFile={logback}",
@@ -239,9 +204,9 @@ def start_spark(servers: Servers) -> Iterator[SparkSession]:
     """A session with its own JVM, which ends with it."""
     pyspark = side_by_side.module("pyspark", PIP)
     needed = ("spark-sql-kafka", "spark-token", "kafka-clients", "commons-pool2")  # The others come with PySpark.
-    jars = ":".join(str(jar) for jar in (servers.jars / "spark").iterdir() if jar.name.startswith(needed))
+    class_path = ":".join(str(jar) for jar in jars("spark").iterdir() if jar.name.startswith(needed))
     builder = side_by_side.module("pyspark.sql", PIP).SparkSession.builder.master(f"local[{CORES}]").appName("bench")
-    places = {"spark.driver.extraClassPath": jars, "spark.local.dir": servers.directory,
+    places = {"spark.driver.extraClassPath": class_path, "spark.local.dir": servers.directory,
               "spark.sql.warehouse.dir": servers.directory / "spark",
               "spark.driver.extraJavaOptions": " ".join(servers.scratch)}
     for name, value in (SPARK | places).items():
@@ -260,7 +225,7 @@ def start_spark(servers: Servers) -> Iterator[SparkSession]:
         pyspark.SparkContext._gateway = pyspark.SparkContext._jvm = None
 
 
-def rollups(spark: SparkSession, brokers: str, in_lines: bool) -> DataFrame:
+def rollups(spark: SparkSession, brokers: str, topic: str, in_lines: bool) -> DataFrame:
     """The job: events of the topic to numbers by app and hour, in the order of the table's columns."""
     f = side_by_side.module("pyspark.sql.functions", PIP)
     text = f.col("value").cast("string")
@@ -268,7 +233,7 @@ def rollups(spark: SparkSession, brokers: str, in_lines: bool) -> DataFrame:
     event = f.from_json("line", "app_id STRING, timestamp TIMESTAMP, response_time_ms DOUBLE")
     value = f.col("response_time_ms")
     return (
-        spark.readStream.format("kafka").option("kafka.bootstrap.servers", brokers).option("subscribe", "events")
+        spark.readStream.format("kafka").option("kafka.bootstrap.servers", brokers).option("subscribe", topic)
         .option("startingOffsets", "earliest").load()
         .select(line.alias("line")).select(event.alias("event")).select("event.*")
         .withWatermark("timestamp", "1 day").groupBy("app_id", f.window("timestamp", "1 hour").alias("window"))
@@ -296,10 +261,10 @@ def storing(table: Session, acks: list[float]) -> Callable[[DataFrame, int], Non
     return store
 
 
-def send(path: pathlib.Path, brokers: str) -> None:
+def send(path: pathlib.Path, brokers: str, topic: str) -> None:
     """Returns when all messages are acked."""
     settings = itertools.chain.from_iterable(("-X", f"{name}={value}") for name, value in KCAT.items())
-    command = ["kcat", "-P", "-b", brokers, "-t", "events", "-D", END, *settings, "-l", path]
+    command = ["kcat", "-P", "-b", brokers, "-t", topic, "-D", END, *settings, "-l", path]
     sent = subprocess.run(command, capture_output=True, text=True, check=False)
     if sent.returncode or "failed" in sent.stderr:
         raise SystemExit(f"kcat: {sent.stderr[-3000:]}")
@@ -307,20 +272,22 @@ def send(path: pathlib.Path, brokers: str) -> None:
 
 def chain(options: argparse.Namespace, files: list[pathlib.Path], hours: Hours) -> dict[str, float]:
     """One run with empty folders: the first file is the warm-up, the second is measured."""
-    with tempfile.TemporaryDirectory() as directory, Servers(pathlib.Path(directory), options.jars) as servers:
-        brokers = start_kafka(servers, options.base_port)
+    with (tempfile.TemporaryDirectory() as directory, Servers(pathlib.Path(directory)) as servers,
+          three_brokers(servers.directory, options.base_port) as kafka):
+        kafka.create_topic("events", CORES)
+        brokers = kafka.bootstrap
         with start_cassandra(servers, options.base_port + 7, options.base_port + 8) as table, start_spark(servers) as spark:
-            processes, acks = [*(process.pid for process in servers.running), spark.sparkContext._gateway.proc.pid], []
-            query = (rollups(spark, brokers, options.message_events > 1).writeStream.outputMode("update")
+            processes, acks = [*kafka.pids, *(process.pid for process in servers.running), spark.sparkContext._gateway.proc.pid], []
+            query = (rollups(spark, brokers, "events", options.message_events > 1).writeStream.outputMode("update")
                      .foreachBatch(storing(table, acks)).option("checkpointLocation", f"{directory}/checkpoint").start())
 
             def used() -> float:
                 return sum(map(cpu, processes)) + sum(os.times()[:4])  # This process, which is Spark's driver, and kcat.
 
-            send(files[0], brokers)
+            send(files[0], brokers, "events")
             query.processAllAvailable()
             before, begun = used(), time.monotonic()
-            send(files[1], brokers)
+            send(files[1], brokers, "events")
             acked = time.monotonic()
             query.processAllAvailable()
             cpu_s, memory = used() - before, sum(map(memory_max, processes))
@@ -345,17 +312,9 @@ def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25040)
     parser.add_argument("--events", type=count, default="5M")
     parser.add_argument("--message-events", type=int, default=1, help="events in a message of Kafka")
-    parser.add_argument("--jars", type=pathlib.Path, default=side_by_side.ROOT / "target/chain",
-                        help="where Kafka, Cassandra and what Spark needs are kept")
     options = parser.parse_args()
     side_by_side.hourmark(options.binary)
-    side_by_side.program("java", "Debian: apt-get install openjdk-17-jre-headless")
-    side_by_side.program("kcat", "Debian: apt-get install kcat")
-    side_by_side.module("cassandra", PIP)
-    if side_by_side.module("pyspark", PIP).__version__ != "4.3.0":
-        side_by_side.skip("PySpark 4.3.0, which fits the other versions,", PIP)
-    options.jars = options.jars.resolve()
-    fetch(options.jars)
+    install()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))  # This also ends the servers and removes the folders.
     results = Results(options)
     with tempfile.TemporaryDirectory() as directory:

@@ -22,6 +22,7 @@ SKIPPED = 77
 
 sys.path.insert(0, str(ROOT / "tests/acceptance"))
 import harness  # noqa: E402 (real node processes, shared with the acceptance runs)
+import kafka_cluster  # noqa: E402 (real Kafka brokers, also shared)
 
 
 def parser(doc, base_port, rounds=3):
