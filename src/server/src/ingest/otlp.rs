@@ -59,8 +59,7 @@ struct Api;
 
 /// A message as the OTLP specification defines it.
 #[derive(ToSchema)]
-#[schema(value_type = Object)]
-struct OtlpMessage(#[allow(dead_code, reason = "only its schema is used")] serde_json::Value);
+struct OtlpMessage {}
 
 /// Ingests OpenTelemetry spans.
 ///
