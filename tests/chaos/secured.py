@@ -148,6 +148,9 @@ def secrets_stay_secret(machines: list[Machine], net: network.Network, admin: st
     eventually("a whole cluster", lambda: is_whole(admin))
     assert hourmark("verify", "--server", url(2), "--ca", CA, "--key", admin).returncode == 0
     secrets.append(Path("certs/node-1.key").read_text().splitlines()[1])
+    # A running node renames and deletes files while they are read.
+    for machine in machines:
+        machine.kill()
     files = [machine.log for machine in machines] + [file for file in Path().glob("data-*/**/*") if file.is_file()]
     for place, content in [("answers", said.encode()), *((file, file.read_bytes()) for file in files)]:
         assert not any(secret.encode() in content for secret in secrets), f"a secret is in {place}"
