@@ -155,6 +155,19 @@ impl<'s> Sink<'s> {
         self.check(app, time).is_ok() && self.builder.add_known(app, time, response_time)
     }
 
+    /// Like [`Sink::push_known`], but also accepts the first event of an app if its ID is valid.
+    #[inline(always)]
+    pub(crate) fn push_if_valid(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
+        self.check(app, time).is_ok()
+            && (self.builder.add_known(app, time, response_time) || self.add_if_valid(app, time, response_time))
+    }
+
+    #[cold]
+    fn add_if_valid(&mut self, app: &[u8], time: EventTime, response_time: ResponseTime) -> bool {
+        let app = std::str::from_utf8(app).ok().filter(|app| AppId::check(app).is_ok());
+        app.inspect(|app| self.builder.add(app, time, response_time)).is_some()
+    }
+
     /// Sets the optional fields of the event that was just accepted.
     #[inline]
     pub(crate) fn describe_last(&mut self, details: &Details<'_>) {

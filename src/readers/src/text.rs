@@ -44,9 +44,9 @@ impl<'r, 's> TextReader<'r, 's> {
             // The lines that begin in this block.
             while rest.len() > bytes_after_block {
                 number += 1;
-                // Most lines have the form of the line before them and an app id that the sink knows already.
+                // Most lines have the form of the line before them.
                 if let Some((event, next)) = self.parser.like_previous(rest)
-                    && self.sink.push_known(event.app_id, event.time, event.response_time)
+                    && self.sink.push_if_valid(event.app_id, event.time, event.response_time)
                 {
                     rest = next;
                     continue;
@@ -61,7 +61,7 @@ impl<'r, 's> TextReader<'r, 's> {
     fn read_other_line<'a>(&mut self, number: u64, body: &'a [u8]) -> &'a [u8] {
         let mut optional = Optional::default();
         if let Some((event, next)) = self.parser.like_previous_with(body, &mut optional)
-            && self.sink.push_known(event.app_id, event.time, event.response_time)
+            && self.sink.push_if_valid(event.app_id, event.time, event.response_time)
         {
             self.sink.describe_last(&optional.details(number, event.time, event.response_time));
             return next;
@@ -172,6 +172,18 @@ mod tests {
         let body = format!("\n{GOOD}\r\n \nx\n\n{GOOD}\ny");
         assert_eq!(lines(&body), (2, vec![(4, Reason::InvalidJson), (7, Reason::InvalidJson)]));
         assert_eq!(lines(""), (0, vec![]));
+    }
+
+    #[test]
+    fn a_new_app_is_checked_in_a_line_with_a_known_form() {
+        let long = "x".repeat(257);
+        let apps: [&[u8]; 7] = [b"a", b"b", b"", b"\x7f", b"\xff", long.as_bytes(), b"c"];
+        for details in ["", r#","status":200"#] {
+            let rest = format!("\",\"timestamp\":1709208000123,\"response_time_ms\":1{details}}}\n");
+            let body = apps.map(|app| [br#"{"app_id":""#, app, rest.as_bytes()].concat()).concat();
+            let rejected = [Reason::BadAppId, Reason::BadAppId, Reason::InvalidUtf8, Reason::BadAppId];
+            assert_eq!(read(|reader| reader.read_lines(&body)), (3, (3..).zip(rejected).collect()));
+        }
     }
 
     #[test]

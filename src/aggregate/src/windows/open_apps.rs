@@ -4,11 +4,11 @@
 //! events of an app, each of another hour, and each window that is touched has to be loaded from memory. Recording many events at
 //! once touches each window once, which makes folding cheaper.
 
-use super::cells::{CELL_BYTES, CellKey, Cells, Pending};
+use super::cells::{CELL_BYTES, CellKey, Cells, Pending, WindowKey};
 use super::routes::OpenRoutes;
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, Hour, Rollup, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, Outcome, ResponseTime, Rollup, SketchConfig};
 use hourmark_model::format::Cell;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Mutex;
@@ -131,6 +131,14 @@ impl OpenApp {
         let pairs = self.pending[before.saturating_sub(1)..].windows(2);
         let changes = pairs.filter(|pair| pair[0].cell().window() != pair[1].cell().window());
         self.pending_runs += changes.count() + usize::from(before == 0 && !self.pending.is_empty());
+    }
+
+    /// Buffers one or more events of one window, without details.
+    #[inline]
+    pub fn add_to_window(&mut self, window: WindowKey, is_late: bool, values: impl Iterator<Item = ResponseTime>) {
+        self.pending_runs += usize::from(self.pending.last().is_none_or(|last| last.cell().window() != window));
+        let cell = CellKey::new(window, 0);
+        self.pending.extend(values.map(|value| Pending::new(cell, Outcome::UNKNOWN, is_late, value)));
     }
 
     /// Buffers an event that has a route or an outcome.

@@ -293,10 +293,13 @@ impl WindowTable {
             gaps = history.imports.gaps(app_id, events.iter().map(|(time, _)| time.hour()), pass.arrival, filled);
         }
         let (length, config, mut late) = (self.window, pass.config, 0);
-        let mut place = |time: EventTime| {
-            let window = WindowKey::at(time, length, &pass.minutes);
+        let window_at = |time_ms: u64| WindowKey::at(EventTime(time_ms), length, &pass.minutes);
+        // Live events of one request are nearly always in one window, which then is computed once.
+        let is_one_window = details.is_empty() && window_at(oldest) == window_at(newest);
+        let mut place = |time: EventTime, events: usize| {
+            let window = window_at(time.0);
             let is_late = is_late(window.hour(), sealed_hours, gaps);
-            late += u64::from(is_late);
+            late += if is_late { events as u64 } else { 0 };
             (window, is_late)
         };
         let mut done = 0;
@@ -304,14 +307,17 @@ impl WindowTable {
         while done < events.len() {
             let next = done..events.len().min(done + self.pending_max - app.pending());
             done = next.end;
-            if details.is_empty() {
+            if is_one_window {
+                let (window, is_late) = place(EventTime(oldest), next.len());
+                app.add_to_window(window, is_late, events[next].iter().map(|(_, value)| *value));
+            } else if details.is_empty() {
                 app.add(events[next].iter().map(|(time, value)| {
-                    let (window, is_late) = place(*time);
+                    let (window, is_late) = place(*time, 1);
                     Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value)
                 }));
             } else {
                 for ((time, value), detail) in events[next.clone()].iter().zip(&details[next]) {
-                    let ((window, is_late), day) = (place(*time), time.hour().day());
+                    let ((window, is_late), day) = (place(*time, 1), time.hour().day());
                     let route = (detail.route as usize).checked_sub(1).map_or(0, |place| {
                         let route = pass.routes[place];
                         app.routes

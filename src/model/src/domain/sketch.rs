@@ -73,6 +73,7 @@ impl SketchConfig {
     }
 
     /// The key of the bin that a value falls into; `None` for zero, which has none.
+    #[inline]
     pub fn bin(&self, value: ResponseTime) -> Option<i32> {
         (value.0 > 0).then(|| self.key(value))
     }
@@ -197,7 +198,7 @@ impl Sketch {
     }
 
     /// Adds one value.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, value: ResponseTime, config: &SketchConfig) {
         if value.0 == 0 {
             self.zeros += 1;

@@ -67,7 +67,7 @@ fn up_to<const MAX: u64>(text: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// [`fast`], but without a loop for numbers of at most seven bytes, such as `1234.56`.
-#[inline]
+#[inline(always)]
 pub(super) fn fast_short(text: &[u8]) -> Option<(u64, &[u8])> {
     const HIGHS: u64 = u64::from_le_bytes([0x80; 8]);
     let Some(eight) = text.first_chunk::<8>() else { return fast(text) };

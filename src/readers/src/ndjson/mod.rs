@@ -82,7 +82,7 @@ impl Parser {
     /// Reads the first line of a body, if it has the same form as the line before it, and no optional fields. Returns the event and the
     /// following lines.
     ///
-    /// The event's app is valid if an earlier event has it too. Otherwise the line has to be read with [`Parser::first_record`].
+    /// If the event's app or time is invalid, the line has to be read with [`Parser::first_record`].
     #[inline]
     pub(crate) fn like_previous<'a>(&mut self, body: &'a [u8]) -> Option<(UncheckedEvent<'a>, &'a [u8])> {
         let read = self.template.as_ref()?.read(body, &mut self.day);

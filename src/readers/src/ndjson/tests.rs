@@ -223,7 +223,7 @@ fn template_agrees(learned: &str, line: &[u8]) -> Result<bool, TestCaseError> {
     let mut optional = Optional::default();
     let read = parser.like_previous(&body).or_else(|| parser.like_previous_with(&body, &mut optional));
     let Some((UncheckedEvent { app_id, time, response_time }, next)) = read else { return Ok(false) };
-    // The sink leaves an app that it does not know to the other parsers.
+    // The sink leaves an invalid app to the other parsers.
     if let Some(app_id) = std::str::from_utf8(app_id).ok().filter(|app_id| AppId::check(app_id).is_ok()) {
         let record = Record { required: Event { app_id: app_id.into(), time, response_time }, optional };
         let line = &body[..body.len() - next.len() - 1];

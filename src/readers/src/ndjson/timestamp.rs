@@ -41,17 +41,27 @@ pub(super) struct Day {
 impl Day {
     /// Reads the time at the start of `text`, which ends at a quote. Returns it with the text from that quote on. `None` for what
     /// [`rfc3339`] refuses.
-    #[inline]
+    #[inline(always)]
     pub(super) fn rfc3339<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
         if let Some((time, rest)) = text.split_first_chunk::<24>()
             && let Some((words, within_ms)) = within_day(time)
         {
             if self.words != Some(words) {
-                let time_ms = rfc3339(time).ok()?;
-                *self = Day { words: Some(words), start_ms: time_ms - within_ms, minute: Minute::default() };
+                self.remember(time, words, within_ms)?;
             }
             return Some((self.start_ms + within_ms, rest));
         }
+        self.other_form(text)
+    }
+
+    #[cold]
+    fn remember(&mut self, time: &[u8], words: [u64; 2], within_ms: u64) -> Option<()> {
+        *self = Day { words: Some(words), start_ms: rfc3339(time).ok()? - within_ms, minute: Minute::default() };
+        Some(())
+    }
+
+    #[inline(never)]
+    fn other_form<'a>(&mut self, text: &'a [u8]) -> Option<(u64, &'a [u8])> {
         let length = text.iter().take(64).position(|byte| *byte == b'"')?;
         let (time, rest) = text.split_at(length);
         Some((self.minute.rfc3339(time).ok()?, rest))
@@ -60,7 +70,7 @@ impl Day {
 
 /// The first eleven bytes as two words, and the milliseconds within the day, of a text of the form
 /// `YYYY-MM-DDThh:mm:ss.mmmZ`. Year, month and day are not checked. `None` for any other form, and second 60.
-#[inline]
+#[inline(always)]
 fn within_day(time: &[u8; 24]) -> Option<([u64; 2], u64)> {
     const DATE: u64 = 0x0000_0000_00ff_ffff;
     let (eights, _) = time.as_chunks::<8>();

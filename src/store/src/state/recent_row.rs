@@ -97,7 +97,8 @@ fn parts(rollup: &Rollup) -> [Option<&Rollup>; 3] {
 fn values_hashes(rollup: &Rollup) -> ValuesHashes {
     let whole = values_hash(rollup.values());
     let of = |part: &Rollup| if part.count() == rollup.count() { whole } else { values_hash(part.values()) };
-    parts(rollup).map(|part| part.map_or(0, of))
+    let [_, ok, error] = parts(rollup);
+    [whole, ok.map_or(0, of), error.map_or(0, of)]
 }
 
 fn numbers_hash(revision: u64, rollup: &Rollup, values_hash: u64) -> u64 {

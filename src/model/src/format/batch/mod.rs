@@ -40,13 +40,16 @@ pub const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The largest batch that has weights: about 100,000 events. A weighted event takes more space in a checkpoint than any other.
 pub const WEIGHTED_BATCH_BYTES_MAX: usize = 1 << 20;
 
+/// The size of an app with a name of one byte and one event.
+const APP_BYTES_MIN: usize = 5;
+
 /// Units that values may be stored in: 1 ns to 1 ms.
 const SCALES: [u64; 7] = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
 
 /// A batch that was decoded and checked.
 pub struct Batch<'a> {
-    apps: usize,
-    directory: Reader<'a>,
+    /// Each app with the number of its events.
+    apps: Vec<(&'a str, usize)>,
     events: Vec<(EventTime, ResponseTime)>,
     /// One for each event, or none at all.
     details: Vec<Detail>,
@@ -64,22 +67,24 @@ impl<'a> Batch<'a> {
         let byte = reader.byte()?;
         let (scale, columns) = if has_details { (byte & 15, byte >> 4) } else { (byte, 0) };
         let scale = *SCALES.get(usize::from(scale)).ok_or(reader.invalid("scale"))?;
-        let apps = reader.length()?;
-        let directory = reader.clone();
+        let app_count = reader.length()?;
+        let mut apps = Vec::with_capacity(app_count.min(reader.remaining() / APP_BYTES_MIN));
         let mut count = 0u64;
-        for _ in 0..apps {
-            AppId::check(reader.text()?).map_err(|_| reader.invalid("app id"))?;
+        for _ in 0..app_count {
+            let app_id = reader.text()?;
+            AppId::check(app_id).map_err(|_| reader.invalid("app id"))?;
             let events = reader.varint()?;
             count = count.checked_add(events).ok_or(reader.invalid("count"))?;
             if events == 0 || count > reader.remaining() as u64 {
                 return Err(reader.invalid("count"));
             }
+            apps.push((app_id, events as usize));
         }
         let mut events = take_times(&mut reader, count)?;
         take_values(&mut reader, &mut events, scale)?;
         let (details, routes) = details::take(&mut reader, columns, if columns == 0 { 0 } else { events.len() })?;
         reader.end()?;
-        Ok(Batch { apps, directory, events, details, routes })
+        Ok(Batch { apps, events, details, routes })
     }
 
     /// Returns whether an encoded batch has the version with optional columns.
@@ -136,20 +141,10 @@ impl<'a> Batch<'a> {
     /// Calls `fold` with each app, its events, and their details: one for each event, or none if the batch has no optional columns.
     pub fn for_each_app_with_details(&self, mut fold: impl FnMut(&'a str, &[(EventTime, ResponseTime)], &[Detail])) {
         let mut start = 0;
-        self.for_each_group(|app_id, count| {
+        for &(app_id, count) in &self.apps {
             let places = start..start + count;
             start = places.end;
             fold(app_id, &self.events[places.clone()], self.details.get(places).unwrap_or_default());
-        });
-    }
-
-    /// Calls `take` with each app and the number of its events.
-    fn for_each_group(&self, mut take: impl FnMut(&'a str, usize)) {
-        const CHECKED: &str = "decode has read all of it";
-        let mut directory = self.directory.clone();
-        for _ in 0..self.apps {
-            let app_id = directory.text().expect(CHECKED);
-            take(app_id, directory.length().expect(CHECKED));
         }
     }
 }

@@ -15,6 +15,8 @@ pub struct Names {
 
 struct Name {
     hash: u64,
+    /// See [`ends`]. Zero for a name of another length.
+    ends: (u64, u64),
     start: u32,
     length: u32,
 }
@@ -43,10 +45,12 @@ impl Names {
     }
 
     /// The number of a name, if it was added before.
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, name: &[u8]) -> Option<u32> {
-        let hash = hash(name);
-        self.index.find(hash, |number| self.is(*number, hash, name)).copied()
+        // Most names have 8 to 16 bytes, and are compared as two words.
+        let Some(ends) = ends(name) else { return self.find_by_bytes(name) };
+        let is_equal = |known: &Name| known.ends == ends && known.length as usize == name.len();
+        self.index.find(hash(name), |number| is_equal(&self.names[*number as usize])).copied()
     }
 
     /// The number of a name, which is added if it is new.
@@ -62,10 +66,10 @@ impl Names {
         self.bytes.clear();
     }
 
-    #[inline]
-    fn is(&self, number: u32, hash: u64, name: &[u8]) -> bool {
-        let known = &self.names[number as usize];
-        known.hash == hash && equal(self.name(number), name)
+    #[inline(never)]
+    fn find_by_bytes(&self, name: &[u8]) -> Option<u32> {
+        let hash = hash(name);
+        self.index.find(hash, |number| self.names[*number as usize].hash == hash && self.name(*number) == name).copied()
     }
 
     #[cold]
@@ -75,7 +79,7 @@ impl Names {
         let (start, length) = (u32::try_from(self.bytes.len()).expect(FEW), u32::try_from(name.len()).expect(FEW));
         self.bytes.extend_from_slice(name);
         assert!(u32::try_from(self.bytes.len()).is_ok(), "{FEW}");
-        self.names.push(Name { hash, start, length });
+        self.names.push(Name { hash, ends: ends(name).unwrap_or_default(), start, length });
         self.index.insert_unique(hash, number, |number| self.names[*number as usize].hash);
         number
     }
@@ -88,21 +92,11 @@ fn ends(name: &[u8]) -> Option<(u64, u64)> {
     (name.len() <= 16).then(|| (u64::from_le_bytes(*first), u64::from_le_bytes(*last)))
 }
 
-/// Whether two names are equal. Most have 8 to 16 bytes and need no call of `memcmp`.
-#[inline]
-fn equal(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len()
-        && match (ends(one), ends(other)) {
-            (Some(one), Some(other)) => one == other,
-            _ => one == other,
-        }
-}
-
 /// A hash of a name, for this index only: two multiplications if the name has 8 to 16 bytes, otherwise XXH3.
 ///
 /// The low bits of XXH3 are the app's slot, and all names of a builder may belong to one partition's slots. The hash table needs
 /// bits that differ, so the halves are swapped.
-#[inline]
+#[inline(always)]
 fn hash(name: &[u8]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     match ends(name) {

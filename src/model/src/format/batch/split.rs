@@ -13,12 +13,12 @@ impl Batch<'_> {
         share_of: impl Fn(&str) -> u16,
         is_taken: impl Fn(&str, EventTime) -> bool,
     ) -> Vec<(u16, u32, Bytes)> {
-        let mut groups: Vec<(u16, &str, std::ops::Range<usize>)> = Vec::with_capacity(self.apps);
+        let mut groups: Vec<(u16, &str, std::ops::Range<usize>)> = Vec::with_capacity(self.apps.len());
         let mut start = 0;
-        self.for_each_group(|app_id, count| {
+        for &(app_id, count) in &self.apps {
             groups.push((share_of(app_id), app_id, start..start + count));
             start += count;
-        });
+        }
         // A stable sort: the apps of a share stay in their order.
         groups.sort_by_key(|(share, _, _)| *share);
         let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
