@@ -106,6 +106,15 @@ groups:
           summary: "The source {{ $labels.source }} of {{ $labels.job }} is not reading its Kafka topic"
           runbook: docs/operations/runbook.md#a-source-is-not-running
 
+      # The threshold suits daily backups. A cluster that has never been backed up reports 0; remove "> 0" to alert on that too.
+      - alert: HourmarkBackupTooOld
+        expr: time() - (max by (job) (hourmark_backup_last_success_timestamp_seconds{job="hourmark"}) > 0) > 26 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          runbook: docs/operations/runbook.md#the-last-backup-is-too-old
+
       - alert: HourmarkMixedVersions
         expr: count by (job) (group by (job, version) (hourmark_node_version{job="hourmark"})) > 1
         for: 4h

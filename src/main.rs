@@ -3,8 +3,8 @@
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
-    apps, audit, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query, report, send,
-    settings, source, start, status, top, verify,
+    apps, audit, backup, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query,
+    report, restore, send, settings, source, start, status, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_cli::runtime::{block_on, block_on_runtime};
@@ -67,6 +67,8 @@ enum Command {
     Erase(erase::Arguments),
     Settings(settings::Arguments),
     BadRecords(bad_records::Arguments),
+    Backup(backup::Arguments),
+    Restore(restore::Arguments),
     Status(status::Arguments),
     Verify(verify::Arguments),
     Drain(nodes::DrainArguments),
@@ -112,6 +114,8 @@ fn main() -> ExitCode {
         Command::Erase(arguments) => block_on(erase::run(&arguments)),
         Command::Settings(arguments) => block_on(settings::run(&arguments)),
         Command::BadRecords(arguments) => block_on(bad_records::run(&arguments)),
+        Command::Backup(arguments) => block_on(backup::run(&arguments)),
+        Command::Restore(arguments) => block_on(restore::run(&arguments)),
         Command::Status(arguments) => block_on(status::run(&arguments)),
         Command::Verify(arguments) => block_on(verify::run(&arguments)),
         Command::Drain(arguments) => block_on(nodes::drain(&arguments)),

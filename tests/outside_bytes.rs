@@ -66,6 +66,11 @@ fn batches_are_refused_or_taken_whole() {
 }
 
 #[test]
+fn the_files_of_a_backup_are_rejected_or_read_consistently() {
+    holds("backup", fuzz::backup::check);
+}
+
+#[test]
 fn entries_are_written_as_they_were_read() {
     holds("entry", fuzz::entry::check);
 }

@@ -33,6 +33,12 @@ impl Access {
         self.node.config().tls.is_none() || self.node.trust.allows_plain()
     }
 
+    /// Returns the revision and the bytes of the product's keys, as far as this node knows. At first 0 and empty.
+    pub fn keys(&self) -> (u64, Bytes) {
+        let protection = &self.node.state().protection;
+        (protection.keys_revision, protection.keys.clone())
+    }
+
     /// Replaces revision `base` of the product's keys, and returns the revision that has the new ones. `None` if there is another one
     /// with other keys by now.
     pub async fn change_keys(&self, base: u64, keys: Bytes, deadline: Instant) -> Result<Option<u64>, AppendError> {

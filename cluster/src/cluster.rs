@@ -3,7 +3,7 @@
 use crate::access::Access;
 use crate::config::{Config, FIRST_LEVEL};
 use crate::control::removal;
-use crate::error::Error;
+use crate::error::{Error, LOST_MAJORITY_ADVICE};
 use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
 use crate::membership::machine;
@@ -109,6 +109,19 @@ impl Cluster {
         let mut states = self.node.machine.watch();
         let is_known = timeout_at(deadline, states.wait_for(|state| state.sources.revision >= revision)).await.is_ok();
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
+    }
+
+    /// Returns when the newest complete backup began, in ms since 1970, as far as this node knows; 0 if there is none.
+    pub fn last_backup_ms(&self) -> u64 {
+        self.node.state().last_backup_ms
+    }
+
+    /// Notes that a backup is complete. The caller must check that the feature level is at least 7.
+    pub async fn record_backup(&self, began_ms: u64, deadline: Instant) -> Result<(), AppendError> {
+        self.decide(&Command::RecordBackup { began_ms }, deadline).await?;
+        let mut states = self.node.machine.watch();
+        let is_known = timeout_at(deadline, states.wait_for(|state| state.last_backup_ms >= began_ms)).await.is_ok();
+        if is_known { Ok(()) } else { Err(AppendError::Deadline) }
     }
 
     /// Keys, join tokens and the audit.
@@ -285,9 +298,10 @@ impl Cluster {
             }
         }
         match self.node.status().partitions.iter().find(|partition| partition.leader.is_none()) {
-            Some(partition) => {
-                Err(format!("partition {} has no leader, or a majority of its replicas is unreachable", partition.id))
-            }
+            Some(partition) => Err(format!(
+                "partition {} has no leader, or a majority of its replicas is unreachable; {LOST_MAJORITY_ADVICE}",
+                partition.id
+            )),
             None => Ok(()),
         }
     }

@@ -18,7 +18,8 @@
 //!
 //! The modules are listed from the top layer down. Each module uses only the modules below it.
 //!
-//! - `cluster`, `access`: the public interface. `startup`: turns a data directory into a running node.
+//! - `cluster`, `access`: the public interface. `startup`: turns a data directory into a running node, or reads it
+//!   without one ([`offline`]).
 //! - `requests`: dispatches requests from other nodes.
 //! - `control`: admits nodes, opens and closes replicas, and changes the members and leaders of groups.
 //! - `router`: routes appends and calls to the right node.
@@ -57,10 +58,11 @@ pub use cluster_base::*;
 // The released name.
 pub use cluster_base::NodeState as Standing;
 pub use config::{Build, Config, ip_of};
-pub use error::Error;
+pub use error::{Error, LOST_MAJORITY_ADVICE};
 pub use membership::protection::{AUDIT_RECORDS_MAX, AuditRecord, JoinToken};
 pub use membership::state::SLOTS;
 pub use partition::{AppendError, Appended, ReadError, Replica};
 pub use raft::seed_consensus;
 pub use router::{CallError, Target};
+pub use startup::offline;
 pub use status::{NodeStatus, PartitionStatus, Status};

@@ -48,6 +48,8 @@ pub struct Answer {
     pub status: u16,
     /// Body, as JSON where it is JSON.
     pub body: Value,
+    /// Body, as it was received.
+    pub bytes: Bytes,
 }
 
 /// Why a question got no numbers.
@@ -283,7 +285,7 @@ impl Client {
             let bytes = answer.into_body().collect().await.map_err(|error| error.to_string())?.to_bytes();
             let body = serde_json::from_slice(&bytes)
                 .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned()));
-            Ok(Answer { status, body })
+            Ok(Answer { status, body, bytes })
         };
         tokio::pin!(answered, connection);
         tokio::select! {

@@ -18,8 +18,14 @@ struct Shown<'a> {
 
 /// Renders the page. It loads nothing from elsewhere.
 pub fn page(plan: &Plan, report: &Report, marks: &[Mark]) -> String {
-    let shown =
-        Shown { report, marks, nodes: plan.nodes_in_the_end(), partitions: plan.partitions, plan: file::write(plan) };
+    let (nodes, partitions) = plan.backup.as_ref().map_or((0, 0), |backup| (backup.nodes, backup.partitions));
+    let shown = Shown {
+        report,
+        marks,
+        nodes: nodes.max(plan.nodes_in_the_end()),
+        partitions: partitions.max(plan.partitions),
+        plan: file::write(plan),
+    };
     let data = serde_json::to_string(&shown).expect("reports hold nothing that JSON cannot");
     // `</` in the data could close the script element that holds it.
     PAGE.replace("/*DATA*/", &data.replace("</", "<\\/"))

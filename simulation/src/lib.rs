@@ -3,7 +3,7 @@
 //!
 //! A plan determines the whole run. Two [`run`]s of the same plan give the same trace, byte for byte, provided that each runs
 //! in its own process (tokio numbers its tasks per process). The simulated clients use the public protocols. This crate does
-//! not depend on the node's crates: the caller passes in a function that starts a node.
+//! not depend on the node's crates: the caller passes in functions that start a node and run backups.
 //!
 //! ```text
 //!   scenarios, schedule   build a plan: the environment, the load and the faults
@@ -48,6 +48,7 @@ mod logging;
 mod node_start;
 mod observe;
 mod oracle;
+mod procedure;
 mod report;
 pub mod scenarios;
 pub mod schedule;
@@ -61,6 +62,7 @@ pub use html::page;
 pub use invariants::INVARIANTS;
 pub use kernel::time::ticks;
 pub use node_start::{CLUSTER_PORT, HTTP_PORT, NodeStart, StartNode};
+pub use procedure::{Post, Procedure, RunProcedure};
 pub use report::Report;
 pub use shrink::Shrinking;
 pub use timeline::Mark;
@@ -80,7 +82,7 @@ pub struct Recording {
 }
 
 /// Runs a plan to its end. Only once per process: a second run would have another trace than the plan has elsewhere.
-pub fn run(plan: &Plan, start: &StartNode, recording: Recording) -> (Report, Vec<Mark>) {
+pub fn run(plan: &Plan, start: &StartNode, run_procedure: RunProcedure, recording: Recording) -> (Report, Vec<Mark>) {
     trace::start(recording.is_verbose, recording.sink);
     if recording.keeps_timeline {
         timeline::start();
@@ -97,7 +99,7 @@ pub fn run(plan: &Plan, start: &StartNode, recording: Recording) -> (Report, Vec
         }
     }));
     cluster::seed_consensus(plan.seed);
-    let mut world = World::new(plan, start);
+    let mut world = World::new(plan, start, run_procedure);
     let ended = world.run();
     let simulated = kernel::time::now();
     let (violated, detail) = match &ended {

@@ -80,6 +80,10 @@ pub fn stop_panics() {
 
 fn dispatch(observation: Observation<'_>) {
     let machine = time::running();
+    // A backup from copied disks replays their logs here, and is no member of the cluster.
+    if machine == "clients" {
+        return;
+    }
     if let Observation::EntryApplied { .. } = observation {
         assert!(!machine.is_empty(), "an entry is applied outside of all machines: has turmoil's span changed?");
     }

@@ -484,3 +484,37 @@ tests:
       - expr: *fired
         eval_time: 20m
         exp_samples: []
+
+  - name: a missed daily backup raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x1620}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="a"}', values: 0 60x1619}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="b"}', values: 0 60x1619}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 27h
+        exp_samples:
+          - {labels: '{alertname="HourmarkBackupTooOld", job="hourmark"}', value: 1}
+
+  - name: daily backups are quiet, also if a disconnected node has missed the last one
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x1620}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="a"}', values: 0 60x1449 86460x169}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="b"}', values: 0 60x1619}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 27h
+        exp_samples: []
+
+  - name: a cluster without backups is quiet
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hourmark", instance="a"}', values: 1x1620}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="a"}', values: 0x1620}
+      - {series: 'hourmark_backup_last_success_timestamp_seconds{job="hourmark", instance="b"}', values: 0x1620}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 27h
+        exp_samples: []

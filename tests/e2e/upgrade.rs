@@ -1,10 +1,12 @@
 //! Data directories of earlier releases, with their responses. `tests/golden/data_directory.py` made them.
 
-use crate::support::{Node, eventually, hourmark};
+use crate::support::{Node, eventually, hourmark, single};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::SystemTime;
 use tempfile::TempDir;
 
 /// The fields that responses gained with errors.
@@ -139,4 +141,43 @@ fn a_directory_from_before_routes_keeps_its_numbers_and_gains_routes_and_errors(
     }
     let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
     assert!(verified.status.success(), "{verified:?}");
+}
+
+/// Returns the modification time and the checksum of everything under a path.
+fn fingerprints(path: &Path) -> BTreeMap<PathBuf, (SystemTime, u32)> {
+    let checksum = if path.is_dir() { 0 } else { crc32c::crc32c(&std::fs::read(path).unwrap()) };
+    let mut all = BTreeMap::from([(path.to_owned(), (path.metadata().unwrap().modified().unwrap(), checksum))]);
+    for entry in path.read_dir().into_iter().flatten() {
+        all.extend(fingerprints(&entry.unwrap().path()));
+    }
+    all
+}
+
+#[test]
+fn old_directories_are_backed_up_without_a_change_and_restore_their_numbers() {
+    for version in ["0.1.0", "7cac122"] {
+        let directory = unpack(version);
+        let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
+        let [data, target] = ["data", "backup"].map(|name| directory.path().join(name).display().to_string());
+        let before = fingerprints(Path::new(&data));
+        let backed_up = hourmark(&["backup", "--from-data-dir", &data, &target]);
+        assert!(backed_up.status.success(), "{version}: {backed_up:?}");
+        assert!(String::from_utf8_lossy(&backed_up.stderr).contains("warning: "), "{version}: {backed_up:?}");
+        assert_eq!(fingerprints(Path::new(&data)), before);
+        assert_eq!(directory.path().read_dir().unwrap().count(), 4, "the temporary copy is removed");
+
+        let cluster = single(&["--partitions", "2"]);
+        let node = &cluster.nodes[0];
+        node.wait_for_breakdowns();
+        let restored = hourmark(&["restore", &target, "--server", &node.http]);
+        assert!(restored.status.success(), "{version}: {restored:?}");
+        let responses: BTreeMap<String, Value> = serde_json::from_str(&read("answers.json")).unwrap();
+        // Quantiles have been interpolated since 0.1.0.
+        let comparable =
+            |response: &Value| if version == "0.1.0" { without_quantiles(response) } else { response.clone() };
+        for (path, expected) in &responses {
+            assert_eq!(comparable(&without_errors(&node.query(path))), comparable(expected), "{version}: {path}");
+        }
+        assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
+    }
 }

@@ -62,6 +62,7 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("all-succeed", "minutes-expire", "outcomes-add-up"),
     ("counts-kafka-retries", "kafka-retries", "counted-once"),
     ("overlapping-ranges", "source-restarts", "counted-once"),
+    ("ignores-coverage", "backup-and-restore", "counted-once"),
 ];
 
 /// Runs one seed with a planted bug and returns the report.

@@ -148,3 +148,11 @@ fn a_source_counts_each_committed_record_once() {
     ];
     assert_reaches("source-restarts", &situations);
 }
+
+#[test]
+fn a_restored_cluster_counts_each_event_once() {
+    // Seeds 1 to 3 back up the running cluster, all disks and one disk.
+    let situations =
+        ["backup_restored", "all_disks_copied", "one_disk_copied", "restore_interrupted", "request_partly_restored"];
+    assert_reaches("backup-and-restore", &situations);
+}

@@ -119,6 +119,11 @@ pub enum Command {
         /// Opaque.
         sources: Confidential,
     },
+    /// Notes that a backup is complete. Without effect if a later one is known. Needs level 7.
+    RecordBackup {
+        /// When it began, in ms since 1970.
+        began_ms: u64,
+    },
 }
 
 /// Bytes that may contain credentials, and that `Debug` therefore leaves out.

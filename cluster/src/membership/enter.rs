@@ -4,6 +4,7 @@ use super::command::NodeAddress;
 use super::founding_responder::FoundingResponder;
 use super::join::{JoinRequest, JoinResponse, ask};
 use crate::config::Config;
+use crate::error::LOST_MAJORITY_ADVICE;
 use cluster_base::environment::{Backoff, Environment};
 use cluster_base::{ClusterId, Host, NodeId, Secret};
 use std::collections::BTreeMap;
@@ -89,7 +90,9 @@ pub async fn enter(
                 Ok((_, JoinResponse::New(other))) => drop(new_nodes.insert(address.as_str(), other)),
                 Ok(_) => {
                     let why = "a majority of its nodes must be running with their data";
-                    missing = Some(format!("the cluster at {address} cannot add this node yet: {why}"));
+                    missing = Some(format!(
+                        "the cluster at {address} cannot add this node yet: {why}; {LOST_MAJORITY_ADVICE}"
+                    ));
                 }
                 Err(error) => missing = Some(format!("no response from {address}, which is listed in --join: {error}")),
             }

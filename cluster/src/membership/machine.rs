@@ -32,6 +32,8 @@ const KIND_WITH_FEATURES: Kind = Kind { version: 2, ..KIND };
 const KIND_WITH_PROTECTION: Kind = Kind { version: 3, ..KIND };
 /// Once the product has had [`Sources`]: they follow the protection.
 const KIND_WITH_SOURCES: Kind = Kind { version: 4, ..KIND };
+/// Once there has been a backup: its time follows the sources.
+const KIND_WITH_BACKUP: Kind = Kind { version: 5, ..KIND };
 
 /// The content of the file and of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,8 +48,10 @@ pub struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        let State { features, protection, sources, .. } = &self.state;
-        if *sources != Sources::default() {
+        let State { features, protection, sources, last_backup_ms, .. } = &self.state;
+        if *last_backup_ms > 0 {
+            file::encode(KIND_WITH_BACKUP, &(self, features, protection, sources, last_backup_ms))
+        } else if *sources != Sources::default() {
             file::encode(KIND_WITH_SOURCES, &(self, features, protection, sources))
         } else if *protection != Protection::default() {
             file::encode(KIND_WITH_PROTECTION, &(self, features, protection))
@@ -59,6 +63,12 @@ impl Stored {
     }
 
     fn decode(bytes: &[u8]) -> io::Result<Stored> {
+        if file::has_version(KIND_WITH_BACKUP, bytes) {
+            let (stored, features, protection, sources, last_backup_ms): (Stored, _, _, _, _) =
+                file::decode(KIND_WITH_BACKUP, bytes)?;
+            let state = State { features, protection, sources, last_backup_ms, ..stored.state };
+            return Ok(Stored { state, ..stored });
+        }
         if file::has_version(KIND_WITH_SOURCES, bytes) {
             let (stored, features, protection, sources): (Stored, _, _, _) = file::decode(KIND_WITH_SOURCES, bytes)?;
             return Ok(Stored { state: State { features, protection, sources, ..stored.state }, ..stored });
@@ -430,6 +440,20 @@ mod tests {
             assert!(!format!("{command:?} {stored:?}").contains("hunter2"));
             assert_eq!(String::from_utf8_lossy(&stored.encode()).contains("hunter2"), base == 0);
         }
+    }
+
+    #[test]
+    fn the_time_of_the_last_backup_never_goes_back_and_follows_the_earlier_layouts() {
+        assert_eq!(hex(&encode_command(&Command::RecordBackup { began_ms: 9 })), "010f09");
+        let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
+        let mut stored = Stored { position, membership: Bytes::new(), state: State::default(), node: NodeId(2) };
+        stored.state.sources.revision = 1;
+        let before = stored.encode();
+        for began_ms in [7, 9, 8] {
+            assert_eq!(stored.state.apply(Command::RecordBackup { began_ms }), Outcome::Done);
+        }
+        assert_eq!(stored.encode()[20..], [&before[20..], &[9]].concat());
+        assert_eq!(Stored::decode(&stored.encode()).unwrap(), stored);
     }
 
     fn hex(bytes: &[u8]) -> String {

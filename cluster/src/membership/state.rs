@@ -39,6 +39,9 @@ pub struct State {
     /// Nor is this.
     #[serde(skip)]
     pub sources: Sources,
+    /// When the newest complete backup began, in ms since 1970; 0 if there is none. Not in the first layout either.
+    #[serde(skip)]
+    pub last_backup_ms: u64,
 }
 
 /// The definitions of what the product reads by itself. They came with the sixth feature level.
@@ -116,6 +119,10 @@ impl State {
             }
             Command::ChangeSettings { base, settings } => self.change_settings(base, settings),
             Command::ChangeSources { base, sources } => self.change_sources(base, sources),
+            Command::RecordBackup { began_ms } => {
+                self.last_backup_ms = self.last_backup_ms.max(began_ms);
+                Outcome::Done
+            }
             Command::ChangeKeys { base, keys } => {
                 self.protection.change_keys(base, keys).map_or(Outcome::Refused, Outcome::Revision)
             }

@@ -20,3 +20,4 @@ pub(crate) use leaderships::Leaderships;
 pub use read_barrier::ReadError;
 pub(crate) use rebuild::{Donors, FetchError, fetch, has_lost_store};
 pub use replica::Replica;
+pub(crate) use tail::committed;

@@ -31,7 +31,8 @@ impl Replica {
     }
 }
 
-fn committed(record: Record) -> io::Result<Committed> {
+/// Converts a record of the log into an entry for a state machine.
+pub(crate) fn committed(record: Record) -> io::Result<Committed> {
     let payload = match record.entry_kind {
         KIND_BLANK => Payload::Blank,
         KIND_DATA => Payload::Data(record.payload),

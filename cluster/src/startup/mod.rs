@@ -1,5 +1,6 @@
 //! From a directory and a configuration to a node that serves.
 
+pub mod offline;
 mod rejoin;
 
 use crate::config::{Config, ip_of};

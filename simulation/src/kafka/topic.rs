@@ -98,6 +98,11 @@ impl Topic {
         self.is_complete && self.partitions.iter().all(|partition| partition.confirmed == partition.end())
     }
 
+    /// Forgets the offsets that the source has reported, because a restored source starts before them.
+    pub fn forget_offsets(&mut self) {
+        self.partitions.iter_mut().for_each(|partition| partition.confirmed = 0);
+    }
+
     /// Adds an empty partition.
     pub fn add_partition(&mut self) {
         self.partitions.push(Partition::default());

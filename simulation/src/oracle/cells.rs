@@ -52,6 +52,11 @@ impl Cells {
         }
     }
 
+    /// Removes the apps that have this prefix.
+    pub fn forget_apps(&mut self, prefix: &str) {
+        self.0.retain(|app, _| !app.starts_with(prefix));
+    }
+
     /// Returns a copy of an app's cells.
     pub fn of(&self, app: &str) -> AppCells {
         self.0.get(app).cloned().unwrap_or_default()

@@ -44,6 +44,15 @@ impl Markers {
         self.requests[number].1 = outcome;
     }
 
+    /// Makes the outcome of each request unknown that was acknowledged after `before` was copied.
+    pub fn forget_acks_since(&mut self, before: &Markers) {
+        for (number, request) in self.requests.iter_mut().enumerate() {
+            if request.1 == Outcome::Acked && before.requests.get(number) != Some(&*request) {
+                request.1 = Outcome::Unknown;
+            }
+        }
+    }
+
     /// A copy of what is known now, to check a later answer against.
     pub fn known(&self) -> Markers {
         self.clone()

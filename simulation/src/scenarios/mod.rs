@@ -1,6 +1,7 @@
 //! Named runs, each about one way in which a cluster can fail. The seed decides moments, nodes and delays.
 
 mod aggregators;
+mod backups;
 mod disks;
 mod draw;
 mod kafka;
@@ -273,6 +274,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "bad-certificates",
         about: "a leader's certificate is expired, then from an untrusted CA; it is excluded until fixed",
         plan: security::bad_certificates,
+    },
+    Scenario {
+        name: "backup-and-restore",
+        about: "a cluster or its disks are backed up while leaders fail, and restored into more partitions under faults",
+        plan: backups::backup_and_restore,
     },
     Scenario { name: "lone-node", about: "a single-node cluster repeatedly loses power", plan: processes::lone_node },
 ];

@@ -40,9 +40,40 @@ pub struct Plan {
     pub load: Load,
     /// Machines, network, and settings of the product.
     pub world: Conditions,
+    /// Backups during the load, and a restore after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
     /// The faults, ordered by time.
     #[serde(skip)]
     pub steps: Vec<Step>,
+}
+
+/// Two backups during the load. After the final checks, the cluster is destroyed, and the second backup is restored into a new one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Backup {
+    /// What the backups read.
+    pub from: Origin,
+    /// How long before the end of the load the second backup begins, in ms. The first begins halfway to that moment.
+    pub before_end_ms: u64,
+    /// The nodes of the new cluster.
+    pub nodes: u64,
+    /// The partitions of the new cluster.
+    pub partitions: u16,
+    /// The faults of the new cluster. Their times count from the first request of the restore.
+    pub faults: Vec<Step>,
+}
+
+/// What a backup reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    /// The running cluster.
+    Cluster,
+    /// The disks of all nodes, copied at the same moment.
+    AllDisks,
+    /// The disk of one node, as after losing the majority.
+    OneDisk,
 }
 
 /// What clients do.
@@ -345,6 +376,7 @@ impl Plan {
             load_ms,
             load: Load::default(),
             world: Conditions::default(),
+            backup: None,
             steps: Vec::new(),
         }
     }
@@ -359,6 +391,25 @@ impl Plan {
     pub fn sorted(mut self) -> Plan {
         self.steps.sort_by_key(|step| step.at_ms);
         self
+    }
+
+    /// Returns the plan of the cluster into which the backup is restored, if there is a backup.
+    pub fn of_restore(&self) -> Option<Plan> {
+        let Backup { nodes, partitions, faults, .. } = self.backup.clone()?;
+        let ends = faults.iter().map(|step| step.at_ms.saturating_add(step.fault.longest_ms()));
+        let load_ms = ends.max().unwrap_or(0).max(1);
+        // Another seed gives the cluster another ID.
+        let new = Plan::new(&self.scenario, !self.seed, load_ms);
+        let plan = Plan {
+            nodes,
+            partitions,
+            began_ms: self.began_ms,
+            load: self.load.clone(),
+            world: self.world.clone(),
+            steps: faults,
+            ..new
+        };
+        Some(plan.sorted())
     }
 
     /// The number of nodes including all that join.

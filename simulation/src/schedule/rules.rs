@@ -1,6 +1,6 @@
 //! The rules for valid plans: with them, a run makes sense and ends.
 
-use super::{Fault, Load, MONTH_MS, Plan, Step, Who};
+use super::{Fault, Load, MONTH_MS, Origin, Plan, Step, Who};
 use std::collections::BTreeSet;
 
 /// A day in ms, the limit for all durations.
@@ -76,8 +76,42 @@ impl Plan {
         }
         match rules.iter().find(|(holds, _)| !holds) {
             Some((_, message)) => Err((*message).to_owned()),
-            None => Ok(()),
+            None => self.validate_backup(),
         }
+    }
+
+    /// Whether the oracle can tell what a backup from this origin must contain.
+    pub(super) fn allows_backup(&self, from: Origin) -> bool {
+        // A partition remembers too few Kafka batches to send all of them again.
+        let can_retry = self.load.kafka_producers == 0 && !self.load.keys;
+        let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
+        let flips_bit = self.steps.iter().any(|step| matches!(step.fault, Fault::FlipBit { .. }));
+        let keeps_disks = !flips_bit && !self.has_operator();
+        let has_all_events = match from {
+            Origin::Cluster => true,
+            Origin::AllDisks => keeps_disks,
+            Origin::OneDisk => keeps_disks && self.nodes_in_the_end() <= 3,
+        };
+        can_retry && !is_poisoned && !self.has_certificates() && has_all_events
+    }
+
+    fn validate_backup(&self) -> Result<(), String> {
+        let (Some(backup), Some(restore)) = (&self.backup, self.of_restore()) else { return Ok(()) };
+        if !self.allows_backup(backup.from) {
+            let message = "backup cannot be combined with kafka_producers, keys, certificates or poison_entry; a backup from disks \
+                           also excludes flip_bit and nodes that leave, and one_disk requires at most 3 nodes";
+            return Err(message.to_owned());
+        }
+        let is_allowed = |step: &Step| {
+            matches!(
+                step.fault,
+                Fault::Split { .. } | Fault::Kill { .. } | Fault::PowerCut { .. } | Fault::PowerCutAll { .. }
+            )
+        };
+        if !restore.steps.iter().all(is_allowed) {
+            return Err("the faults of backup must be split, kill, power_cut or power_cut_all".to_owned());
+        }
+        restore.validate().map_err(|error| format!("backup: {error}"))
     }
 
     /// Whether at most one node ever leaves; the same one may be drained repeatedly.

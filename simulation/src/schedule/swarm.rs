@@ -3,9 +3,10 @@
 //! With all kinds in one run, faults would hide each other and a cluster would rarely get far; a few kinds at a time reach
 //! more states. Source: Groce et al., "Swarm Testing", ISSTA 2012.
 
-use super::{BEGAN_MS, Conditions, Fault, Load, MONTH_MS, Operation, Place, Plan, Step, Who};
+use super::{BEGAN_MS, Backup, Conditions, Fault, Load, MONTH_MS, Operation, Origin, Place, Plan, Step, Who};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use std::ops::Range;
 
 /// A kind of fault that a plan draws or leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +76,9 @@ const KAFKA: f64 = 0.3;
 /// Longer plans do not use Kafka, because nodes poll brokers and each other however little the clients send.
 const KAFKA_LOAD_MS_MAX: u64 = 240_000;
 
+/// Share of plans, of those that allow it, with backups and a restore. The second cluster makes a run longer.
+const BACKUPS: f64 = 0.3;
+
 /// Limit for kinds in one plan.
 const KINDS_MAX: usize = 6;
 
@@ -125,6 +129,7 @@ pub fn plan(seed: u64) -> Plan {
         load_ms,
         load: load(&mut random, load_ms),
         world: conditions(&mut random),
+        backup: None,
         steps: Vec::new(),
     };
     let kinds = kinds(&mut random);
@@ -181,7 +186,32 @@ pub fn plan(seed: u64) -> Plan {
         plan.load.kafka_producers = u64::from(random.random_bool(KAFKA) && plan.load.producers > plan.load.exporters);
         plan.load.source = random.random_bool(KAFKA);
     }
+    if plan.allows_backup(Origin::Cluster) && random.random_bool(BACKUPS) {
+        let uses_disks = plan.allows_backup(Origin::AllDisks) && random.random_bool(0.4);
+        let from = if uses_disks { Origin::AllDisks } else { Origin::Cluster };
+        let nodes = pick(&mut random, &[1, 3, 3, 4]);
+        let partitions = random.random_range(1..=8);
+        plan.backup = Some(Backup { from, ..backup(&mut random, nodes, partitions) });
+    }
     plan.sorted()
+}
+
+/// Draws a backup of the running cluster, and the faults of its restore into a cluster of this size.
+pub(crate) fn backup(random: &mut StdRng, nodes: u64, partitions: u16) -> Backup {
+    let faults = [0..500, 500..2500].map(|moments: Range<u64>| {
+        let who = Who::Leader { leader_of: random.random_range(0..partitions) };
+        let down_ms = pick(random, &[200, 1500]);
+        let faults = [
+            Fault::Split { who, ms: 1500 },
+            Fault::Kill { who, down_ms },
+            Fault::PowerCut { who, down_ms },
+            Fault::PowerCutAll { down_ms },
+        ];
+        Step { at_ms: random.random_range(moments), fault: pick(random, &faults) }
+    });
+    // Close to the end, because all later requests are sent twice.
+    let before_end_ms = random.random_range(2000..15_000);
+    Backup { from: Origin::Cluster, before_end_ms, nodes, partitions, faults: faults.into() }
 }
 
 /// Draws whether a node comes back with older files, and whether one runs twice.
@@ -320,5 +350,11 @@ mod tests {
                 .extend(plan.steps.iter().map(|step| format!("{:?}", step.fault).split(' ').next().map(str::to_owned)));
         }
         assert_eq!(names.len(), 35, "{names:?}");
+    }
+
+    #[test]
+    fn a_fair_share_of_plans_restores_a_backup() {
+        let count = (0..1000).filter(|seed| plan(*seed).backup.is_some()).count();
+        assert!((150..300).contains(&count), "{count} of 1000");
     }
 }

@@ -4,6 +4,7 @@
 
 use super::actor::{Actor, mark_outcome, refused};
 use super::otlp::{Encoding, Export, can_be_span};
+use super::shared::Request;
 use crate::coverage;
 use crate::invariants::Violation;
 use crate::oracle::Events;
@@ -31,6 +32,8 @@ pub(super) async fn run(mut actor: Actor) {
         actor.shared.ledger.borrow_mut().sent(&events);
         send_until_acknowledged(&mut actor, &export).await;
         actor.shared.ledger.borrow_mut().acked(&events);
+        let request = Request::Export { content_type: export.content_type, body: export.body.clone() };
+        actor.shared.keep_request(&actor.client, request);
         mark_outcome(&actor.client, "ack", || format!("{} spans", events.len()));
         if actor.random.random_range(0..REPEAT_ONE_IN) == 0 {
             send_until_acknowledged(&mut actor, &export).await;

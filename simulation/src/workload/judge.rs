@@ -1,9 +1,10 @@
 //! The judge: starts the load once the cluster is complete, and checks everything after the last fault, also that every node
-//! takes new events.
+//! takes new events. If the plan has a backup, it then checks the restored cluster.
 
 use super::actor::Actor;
 use super::auditor::audit_all;
 use super::producer::send_until_answered;
+use super::restore;
 use super::values::ndjson;
 use crate::invariants::{
     Digests, Violation, conserved, counted_once, replicas_identical, serves_again, settled_bounds,
@@ -50,22 +51,38 @@ async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     for (number, host) in (1..).zip(&hosts) {
         takes_events(actor, host, number).await?;
     }
+    until_replicas_agree(actor, &hosts, digests).await?;
+    for host in &hosts {
+        until_bounds_are_kept(actor, host).await?;
+    }
+    // All clients have stopped, so the ledger is final.
+    let mut ledger = shared.ledger.take();
+    shared.ledger.borrow_mut().acked_events = ledger.acked_events;
+    check_results(actor, &hosts, &ledger).await?;
+    if shared.plan.backup.is_none() {
+        return Ok(());
+    }
+    restore::run(&shared, &mut ledger).await?;
+    let hosts = until_whole(actor).await?;
+    until_replicas_agree(actor, &hosts, Digests::new()).await?;
+    // One node is enough, because the replicas agree.
+    check_results(actor, &hosts[..1], &ledger).await
+}
+
+async fn until_replicas_agree(actor: &Actor, hosts: &[String], mut digests: Digests) -> Result<(), Violation> {
     let deadline = Instant::now() + AGREED_WITHIN;
-    while !replicas_identical(&actor.client, &hosts, &mut digests).await? {
+    while !replicas_identical(&actor.client, hosts, &mut digests).await? {
         if Instant::now() > deadline {
             return Err(Violation::new("replicas-identical", "the replicas did not converge on the same offset"));
         }
         sleep(Duration::from_millis(500)).await;
     }
-    for host in &hosts {
-        until_bounds_are_kept(actor, host).await?;
-    }
-    // All clients have stopped, so the ledger is final.
-    let ledger = shared.ledger.take();
-    shared.ledger.borrow_mut().acked_events = ledger.acked_events;
+    Ok(())
+}
+
+async fn check_results(actor: &Actor, hosts: &[String], ledger: &Ledger) -> Result<(), Violation> {
     // Together, so that the audits add no simulated time. Wrong hours come first, because their breakdowns are then wrong too.
-    let (hours, audits) =
-        join(check_hours(actor, &hosts, &ledger), audit_all(actor, &hosts, &ledger.acked_cells)).await;
+    let (hours, audits) = join(check_hours(actor, hosts, ledger), audit_all(actor, hosts, &ledger.acked_cells)).await;
     hours.and(audits)
 }
 

@@ -2,7 +2,9 @@
 
 mod actor;
 mod auditor;
+mod backup;
 mod careless;
+mod command;
 mod eraser;
 mod exporter;
 mod judge;
@@ -12,18 +14,18 @@ mod operator;
 mod otlp;
 mod producer;
 mod reader;
+mod restore;
 mod rude;
 mod shared;
 mod source_admin;
 mod topic_writer;
 mod values;
 
-use crate::kafka::{Topic, brokers};
+use crate::kafka::brokers;
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
 pub use shared::{Order, Shared};
-use std::cell::RefCell;
 use std::rc::Rc;
 
 /// Creates all clients of a plan, as one future. It ends when the judge has finished.
@@ -68,13 +70,16 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
         running.push(Box::pin(auditor::run(actor("auditor"))));
     }
     let brokers = if load.source {
-        let topic = Rc::new(RefCell::new(Topic::default()));
+        let topic = shared.topic.clone();
         running.push(Box::pin(topic_writer::run(actor("topic-writer"), topic.clone())));
         running.push(Box::pin(source_admin::run(actor("source-admin"), topic.clone())));
         brokers::serve(topic, shared.plan.seed).boxed_local()
     } else {
         pending().boxed_local()
     };
+    if let Some(backup) = shared.plan.backup.clone() {
+        running.push(Box::pin(backup::run(actor("backup"), backup)));
+    }
     shared.running.set(running.len() as u64);
     let shared = shared.clone();
     Box::pin(async move {

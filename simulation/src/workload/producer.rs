@@ -2,6 +2,7 @@
 //! one again.
 
 use super::actor::{Actor, mark_outcome, may_try_again, refused};
+use super::shared::Request;
 use super::values::ndjson;
 use crate::client::Answer;
 use crate::coverage;
@@ -80,6 +81,8 @@ pub(super) async fn send_until_answered(
         match answer {
             Ok(answer) if answer.status == 200 => {
                 actor.shared.acked_since(waits_since);
+                let request = Request::Events { producer: producer.to_owned(), sequence, body: body.to_owned() };
+                actor.shared.keep_request(&actor.client, request);
                 check_receipt(actor, &answer, count, attempts);
                 mark_outcome(&actor.client, "ack", || format!("{count} events"));
                 if attempts > 0 && actor.shared.takeovers.get() > takeovers {

@@ -1,11 +1,16 @@
 //! What the clients of a run and the world tell each other.
 
+use crate::client::Client;
+use crate::environment::SimulatedDisk;
 use crate::invariants::{Violation, writes_go_on};
+use crate::kafka::Topic;
 use crate::kernel::time;
 use crate::node_start::node_name;
-use crate::oracle::{Key, Ledger};
+use crate::oracle::{Account, Key, Ledger, Markers};
+use crate::procedure::RunProcedure;
 use crate::schedule::{Fault, Load, Plan};
 use crate::{timeline, trace};
+use bytes::Bytes;
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,6 +28,25 @@ pub enum Order {
     Remove(u64),
     /// Remove a lost node by force.
     ForceAway(u64),
+}
+
+/// An acknowledged request that its client can send again.
+pub enum Request {
+    /// Events with an identity.
+    Events { producer: String, sequence: u64, body: String },
+    /// OTLP spans.
+    Export { content_type: &'static str, body: Bytes },
+}
+
+/// What was acknowledged when a backup began.
+#[derive(Default)]
+pub struct BackupContents {
+    /// The apps that producers share.
+    pub apps: BTreeMap<String, Account>,
+    /// The apps of careless clients.
+    pub markers: BTreeMap<Key, Markers>,
+    /// The first of [`Shared::requests`] to send again after a restore.
+    pub retry_from: usize,
 }
 
 /// What the clients and the world share; the simulation has a single thread.
@@ -61,6 +85,20 @@ pub struct Shared {
     pub leaving: RefCell<BTreeSet<u64>>,
     /// What the operator has still to do.
     pub orders: RefCell<VecDeque<Order>>,
+    /// The topic that a source reads.
+    pub topic: Rc<RefCell<Topic>>,
+    /// Runs backups and restores.
+    pub run_procedure: RunProcedure,
+    /// The disks of the first cluster, by host.
+    pub disks: BTreeMap<String, SimulatedDisk>,
+    /// In a plan with a backup, the requests of producers in the order of their acknowledgements.
+    pub requests: RefCell<Vec<(Client, Request)>>,
+    /// What the last backup must contain.
+    pub backup: RefCell<BackupContents>,
+    /// Set until the world has replaced the cluster with an empty one.
+    pub must_replace_cluster: Cell<bool>,
+    /// Set when all partitions of the new cluster have begun the restore.
+    pub has_restore_begun: Cell<bool>,
     /// The first violation.
     pub violation: RefCell<Option<Violation>>,
     /// Whether entries may be quarantined, so that acked events are missing from answers.
@@ -71,7 +109,7 @@ pub struct Shared {
 
 impl Shared {
     /// Creates what the clients of a plan share.
-    pub fn new(plan: &Plan) -> Shared {
+    pub fn new(plan: &Plan, run_procedure: RunProcedure, disks: BTreeMap<String, SimulatedDisk>) -> Shared {
         Shared {
             ledger: RefCell::default(),
             had_minutes: RefCell::default(),
@@ -90,6 +128,13 @@ impl Shared {
             shut_out: RefCell::default(),
             leaving: RefCell::default(),
             orders: RefCell::default(),
+            topic: Rc::default(),
+            run_procedure,
+            disks,
+            requests: RefCell::default(),
+            backup: RefCell::default(),
+            must_replace_cluster: Cell::new(false),
+            has_restore_begun: Cell::new(false),
             violation: RefCell::default(),
             may_miss: plan.steps.iter().any(|step| step.fault == Fault::PoisonEntry),
             plan: plan.clone(),
@@ -102,6 +147,13 @@ impl Shared {
             trace::line(format_args!("violated: {violation}"));
             timeline::mark("clients", "violation", || violation.to_string());
             self.violation.borrow_mut().get_or_insert(violation);
+        }
+    }
+
+    /// Keeps an acknowledged request, if a restore may need it.
+    pub fn keep_request(&self, client: &Client, request: Request) {
+        if self.plan.backup.is_some() {
+            self.requests.borrow_mut().push((client.clone(), request));
         }
     }
 

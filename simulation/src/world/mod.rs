@@ -10,6 +10,7 @@ use crate::invariants::{DataFault, Violation, Watch};
 use crate::kernel::{Ended, Quality, SharedNetwork, time};
 use crate::node_start::StartNode;
 use crate::oracle::hour_of;
+use crate::procedure::RunProcedure;
 use crate::schedule::Plan;
 use crate::workload::{self, Order, Shared};
 use crate::{coverage, logging, observe, timeline, trace};
@@ -30,6 +31,7 @@ const EXCUSED_FOR: Duration = Duration::from_secs(60);
 
 /// One run.
 pub struct World {
+    /// The plan of the current cluster.
     plan: Plan,
     start: StartNode,
     network: SharedNetwork,
@@ -39,6 +41,7 @@ pub struct World {
     follow_ups: BTreeMap<(u64, u64), FollowUp>,
     next_follow_up: u64,
     next_step: usize,
+    faults: u64,
     begun_ms: Option<u64>,
     /// Nodes that were lost with their disk, and never start again.
     gone: BTreeSet<u64>,
@@ -54,21 +57,24 @@ pub struct World {
 
 impl World {
     /// Creates a world and starts its nodes; no time has passed yet.
-    pub fn new(plan: &Plan, start: &StartNode) -> World {
+    pub fn new(plan: &Plan, start: &StartNode, run_procedure: RunProcedure) -> World {
         let quality = Quality { latency_ms: plan.world.latency_ms, loss_permille: plan.world.loss_permille };
         let network = SharedNetwork::new(plan.seed ^ 0x4E45_5457, quality);
         let nodes = (1..=plan.nodes_in_the_end()).map(|number| (number, Node::new(number, plan, &network)));
-        let shared = Rc::new(Shared::new(plan));
+        let nodes: BTreeMap<u64, Node> = nodes.collect();
+        let disks = nodes.values().map(|node| (node.name.clone(), node.hardware.disk.clone())).collect();
+        let shared = Rc::new(Shared::new(plan, run_procedure, disks));
         let mut world = World {
             plan: plan.clone(),
             start: start.clone(),
-            nodes: nodes.collect(),
+            nodes,
             network,
             shared,
             watch: Rc::default(),
             follow_ups: BTreeMap::new(),
             next_follow_up: 0,
             next_step: 0,
+            faults: 0,
             begun_ms: None,
             gone: BTreeSet::new(),
             copies: BTreeMap::new(),
@@ -88,7 +94,8 @@ impl World {
     pub fn run(&mut self) -> Result<Duration, Violation> {
         let _logging = logging::subscribe();
         let _observing = observe::start(self.watch.clone());
-        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME;
+        let clusters = 1 + u32::from(self.plan.backup.is_some());
+        let end = Duration::from_millis(self.plan.load_ms) + OVERTIME * clusters;
         loop {
             self.do_what_is_due();
             let stepped = self.network.step();
@@ -105,7 +112,7 @@ impl World {
 
     /// The number of faults so far.
     pub fn faults_so_far(&self) -> u64 {
-        self.next_step as u64
+        self.faults
     }
 
     /// What the world shares with the clients.
@@ -128,6 +135,9 @@ impl World {
     }
 
     fn do_what_is_due(&mut self) {
+        if self.shared.must_replace_cluster.take() {
+            self.replace_cluster();
+        }
         let now_ms = self.now_ms();
         while let Some(due) = self.follow_ups.first_entry().filter(|next| next.key().0 <= now_ms) {
             let next = due.remove();
@@ -141,6 +151,7 @@ impl World {
         while let Some(step) = self.plan.steps.get(self.next_step).filter(|step| step.at_ms <= age_ms) {
             let fault = step.fault.clone();
             self.next_step += 1;
+            self.faults += 1;
             self.inject(&fault);
         }
         if age_ms >= self.plan.load_ms && self.next_step >= self.plan.steps.len() && !self.shared.faults_are_over.get()
@@ -169,6 +180,38 @@ impl World {
         }
         self.shared.has_ended.set(true);
         self.shared.faults_are_over.set(true);
+    }
+
+    /// Destroys all nodes with their disks, and starts the cluster for the restore on the same hosts.
+    fn replace_cluster(&mut self) {
+        trace::line(format_args!("the cluster is destroyed"));
+        timeline::mark("faults", "fault", || "the cluster is destroyed".to_owned());
+        for node in self.nodes.values_mut().filter(|node| node.machine.is_on()) {
+            node.cut_power(&self.network, &self.watch);
+        }
+        self.plan = self.plan.of_restore().expect("only a plan with a backup replaces its cluster");
+        for number in 1..=self.plan.nodes {
+            let mut node = Node::new(number, &self.plan, &self.network);
+            // turmoil can add a host only once.
+            if let Some(old) = self.nodes.remove(&number) {
+                node.machine = old.machine;
+            }
+            self.nodes.insert(number, node);
+        }
+        self.watch.take();
+        self.follow_ups.clear();
+        self.next_step = 0;
+        self.begun_ms = None;
+        self.gone.clear();
+        self.copies.clear();
+        self.damaged_logs.clear();
+        self.shared.nodes.set(self.plan.nodes);
+        self.shared.lost.take();
+        self.shared.leaving.take();
+        self.shared.faulty_disks.take();
+        self.shared.has_begun.set(false);
+        self.shared.faults_are_over.set(false);
+        (1..=self.plan.nodes).for_each(|number| self.start(number));
     }
 
     /// Makes all links reliable.

@@ -145,6 +145,15 @@ impl Aggregation {
         }
     }
 
+    /// Like [`Aggregation::request_checkpoint`], without waiting for the next tick. Each call queues a message, so callers pause.
+    pub fn checkpoint_now(&self, partition: PartitionId) {
+        if let Some(running) = self.registry.get(partition) {
+            running.progress.want_checkpoint();
+            // An error means that the aggregator has ended.
+            let _ = running.aggregator.cast(AggregatorMessage::Tick);
+        }
+    }
+
     /// Stops all actors, in order of partition, and waits for their end.
     pub async fn shutdown(&self) {
         // An error means that it has ended already.

@@ -2,6 +2,7 @@
 
 mod history;
 mod reads;
+mod restore;
 
 use super::*;
 use crate::actors::partition_supervisor::DEATHS_MAX;

@@ -89,7 +89,7 @@ pub struct SourceResponse {
     pub fields: BTreeMap<String, String>,
     /// Patterns for the routes that are left out.
     pub exclude: Vec<String>,
-    /// How far each partition of the topic is read. Empty unless a reader is running.
+    /// How far each partition of the topic is read. Empty while the source is starting or a leader is unavailable.
     pub partitions: Vec<SourcePartition>,
 }
 

@@ -2,8 +2,13 @@
 
 use super::DEFAULT_SERVER;
 use super::process::tell;
+use hourmark_model::format::RESTORING_MESSAGE;
 use std::process::{ExitCode, ExitStatus};
 use {hourmark_client as client, hourmark_config as config, hourmark_node as node};
+
+/// The way back for a cluster whose majority cannot be started again.
+pub(crate) const LOST_MAJORITY_HINT: &str =
+    "If a majority of the nodes is permanently lost, recover the data with `hourmark backup --from-data-dir`.";
 
 /// The exit codes besides 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +60,14 @@ impl Failure {
         Failure::new(Exit::Failed, format!("{what}: {error}"))
     }
 
+    /// Appends [`LOST_MAJORITY_HINT`], unless a node has given that advice already.
+    pub(crate) fn with_lost_majority_hint(self) -> Failure {
+        if self.message.contains("--from-data-dir") {
+            return self;
+        }
+        Failure::new(self.exit, format!("{}\n{LOST_MAJORITY_HINT}", self.message))
+    }
+
     /// Prints the message and returns the exit code.
     pub fn report(&self) -> ExitCode {
         if !self.message.is_empty() {
@@ -94,15 +107,19 @@ impl From<client::Error> for Failure {
                 let hint = "Start a local cluster with `hourmark dev`, or pass a node's address with --server URL.";
                 Failure::new(Exit::Unavailable, format!("cannot connect to {last}\n{hint}"))
             }
-            client::Error::Unavailable { was_reached, .. } => {
-                let message = error.to_string();
-                let hint = match was_reached {
-                    // The node has named the cause, and what to look for.
-                    true if message.contains("`hourmark status`") => "",
-                    true => "\nRun `hourmark status` to check whether a majority of the nodes is up.",
-                    false => "\nCheck that the node is running, or pass other nodes with --server URL.",
-                };
-                Failure::new(Exit::Unavailable, message + hint)
+            client::Error::Unavailable { was_reached: false, .. } => {
+                let hint = "Check that the node is running, or pass other nodes with --server URL.";
+                Failure::new(Exit::Unavailable, format!("{error}\n{hint}"))
+            }
+            // The node has named the cause, and what to do.
+            client::Error::Unavailable { last, .. }
+                if last.contains("`hourmark status`") || last.contains(RESTORING_MESSAGE) =>
+            {
+                Failure::new(Exit::Unavailable, error.to_string())
+            }
+            client::Error::Unavailable { .. } => {
+                let hint = "Run `hourmark status` to check whether a majority of the nodes is up.";
+                Failure::new(Exit::Unavailable, format!("{error}\n{hint}")).with_lost_majority_hint()
             }
             client::Error::Unreachable { .. } | client::Error::BrokenOff { .. } => {
                 Failure::new(Exit::Unavailable, error.to_string())
@@ -131,5 +148,30 @@ impl From<node::Error> for Failure {
             node::Error::Removed(_) => Exit::Removed,
         };
         Failure::new(exit, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn the_recovery_of_a_majority_is_suggested_once_and_only_if_it_can_help() {
+        for (last, was_reached, mentions) in [
+            ("no leader", true, 1),
+            (cluster::LOST_MAJORITY_ADVICE, true, 1),
+            (RESTORING_MESSAGE, true, 0),
+            ("connection refused", false, 0),
+        ] {
+            let error = client::Error::Unavailable {
+                servers: "a".into(),
+                waited: Duration::ZERO,
+                last: last.into(),
+                was_reached,
+            };
+            let message = Failure::from(error).message;
+            assert_eq!(message.matches("--from-data-dir").count(), mentions, "{message}");
+        }
     }
 }

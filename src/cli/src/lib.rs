@@ -6,6 +6,7 @@
 //!
 //! Data goes to stdout, and everything else to stderr. [`failure::Exit`] lists the exit codes.
 
+mod backups;
 pub mod body_format;
 pub mod cluster_view;
 pub mod commands;

@@ -160,6 +160,11 @@ impl Reply {
         })
     }
 
+    /// Returns its body, or the error for a status that is no success.
+    pub fn bytes(self) -> Result<Bytes, Error> {
+        if self.status.is_success() { Ok(self.body) } else { Err(self.refusal()) }
+    }
+
     /// The download that has begun, or the refusal. `pause_max`: how long its body may pause.
     pub fn download(self, pause_max: Duration) -> Result<Download, Error> {
         match self.unread {

@@ -270,6 +270,21 @@ impl Client {
         self.exchange(Kind::Change, build, timeout).await
     }
 
+    /// Posts a binary body to any server, and returns the body of the response. The request may be carried out more than once.
+    pub async fn post_bytes(
+        &self,
+        path: &str,
+        media_type: &str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, Error> {
+        let give_up = Instant::now() + timeout;
+        let build = |http: &reqwest::Client, base: &str| {
+            http.post(format!("{base}{path}")).header(header::CONTENT_TYPE, media_type).body(body.clone())
+        };
+        self.try_servers(Kind::Change, 0, body.len(), build, || give_up).await?.bytes()
+    }
+
     async fn exchange<T: DeserializeOwned>(
         &self,
         kind: Kind,

@@ -346,7 +346,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "partitions",
         what: "Number of log partitions among which apps are divided. Increase it only if more than three nodes should \
-               be leaders. Fixed when the cluster is created; joining nodes ignore it.",
+               be leaders. Fixed when the cluster is created; joining nodes ignore it. To change it, restore a backup \
+               into a new cluster.",
         why: "The default is one partition for each node of a three-node cluster. One partition handles about ten \
               million events per second. Each additional partition makes log entries smaller and costs CPU time. \
               `hourmark dev` and `hourmark bench --spawn` create a single partition if the machine has fewer cores \

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_metrics::Level;
-use hourmark_model::domain::{DedupResult, DedupResults, Identity, SLOTS, TimeLimits};
+use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Identity, SLOTS, TimeLimits};
 use hourmark_model::format::{Batch, Entry, EventsEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -103,6 +103,16 @@ impl FakeLog {
         }
         all.sort_unstable();
         all
+    }
+
+    /// Gives this coverage to all remembered requests that have none, as a restore does. Only later events count from now on.
+    pub fn restore(&self, coverage: Coverage) {
+        for partition in self.lock().values_mut() {
+            partition.entries.clear();
+            for (_, _, offset) in partition.identities.values_mut() {
+                *offset = Coverage::from_offset(*offset).unwrap_or(coverage).to_offset();
+            }
+        }
     }
 
     /// Appends that came in at all partitions.

@@ -109,6 +109,8 @@ pub struct GaugeCollector {
     health: Arc<Mutex<HealthGauges>>,
     minutes: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
     sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
+    /// `None` while the node starts. A zero would trigger the alert for missing backups.
+    last_backup_seconds: Arc<Mutex<Option<u64>>>,
 }
 
 impl GaugeCollector {
@@ -125,6 +127,11 @@ impl GaugeCollector {
     /// Replaces the stored minutes, by partition.
     pub fn show_minutes(&self, minutes: BTreeMap<u16, MinuteGauges>) {
         *lock(&self.minutes) = minutes;
+    }
+
+    /// Replaces the Unix time of the last backup.
+    pub fn show_last_backup(&self, seconds: u64) {
+        *lock(&self.last_backup_seconds) = Some(seconds);
     }
 
     /// Replaces the sources, by name.
@@ -159,6 +166,12 @@ impl Collector for GaugeCollector {
         for (id, member) in &health.members {
             let labels = [("member", member.name.as_str()), ("member_id", &id.to_string())];
             ConstGauge::new(u64::from(member.is_alive)).encode(family.encode_family(&labels)?)?;
+        }
+        if let Some(seconds) = *lock(&self.last_backup_seconds) {
+            let name = "backup_last_success_timestamp";
+            let help = "Unix time at which the cluster's last successful backup began, or 0 if there was none";
+            let gauge = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+            ConstGauge::new(seconds).encode(gauge)?;
         }
         let fsyncs = ConstCounter::new(figures.log_fsyncs);
         let help = "Fsyncs of the write-ahead log";

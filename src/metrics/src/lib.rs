@@ -363,7 +363,7 @@ mod tests {
 
     /// The headings of the table in the metrics reference, each with the second words of its metrics' names.
     const SECTIONS: [(&str, &[&str]); 9] = [
-        ("Cluster", &["cluster"]),
+        ("Cluster", &["cluster", "backup"]),
         ("Node", &["node", "http"]),
         ("Ingest", &["ingest", "otlp"]),
         ("Kafka", &["kafka", "source"]),
@@ -385,6 +385,7 @@ mod tests {
             ..HealthGauges::default()
         });
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
+        metrics.board.show_last_backup(0);
         let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
         metrics.board.show_sources([("shop".to_owned(), source)].into());
         metrics

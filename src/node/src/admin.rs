@@ -161,6 +161,10 @@ impl Source for NodeSource {
         partitions.collect()
     }
 
+    fn last_backup_ms(&self) -> u64 {
+        self.cluster.last_backup_ms()
+    }
+
     async fn figures(&self) -> Gauges {
         self.gauges().await.0
     }

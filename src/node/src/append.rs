@@ -7,7 +7,7 @@ use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::Expiry;
-use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS};
+use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, RESTORING_MESSAGE, RESTORING_RESPONSE};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -45,6 +45,9 @@ impl Append for ClusterAppend {
             return Err(AppendError::Unavailable(reason));
         }
         match self.cluster.append(partition, entry, deadline).await {
+            Ok(appended) if appended.answer == RESTORING_RESPONSE => {
+                Err(AppendError::Unavailable(RESTORING_MESSAGE.to_owned()))
+            }
             Ok(appended) => Ok(appended.answer),
             Err(cluster::AppendError::TooLarge) => Err(AppendError::TooLarge),
             // A partition's state machine refuses entries for this reason only.

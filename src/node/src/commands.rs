@@ -1,21 +1,24 @@
 //! Appends commands to the logs of partitions, and waits for their outcome.
 
 use super::current_settings::{self, CurrentSettings};
+use super::feature_level;
 use super::outcomes::{self, OutcomeRequest};
 use async_trait::async_trait;
 use cluster::environment::Environment;
-use cluster::label::NodeLabel;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::join_all;
 use hourmark_model::domain::{
-    DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, Selection,
-    Sequence, TimeLimits, Window,
+    Coverage, DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, SLOTS,
+    Selection, Sequence, TimeLimits, Window,
 };
-use hourmark_model::format::{Command, CommandEntry, Entry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS};
+use hourmark_model::format::{
+    Command, CommandEntry, Entry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS, RESTORING_MESSAGE,
+    RESTORING_RESPONSE,
+};
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
 use hourmark_server::http;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -61,7 +64,9 @@ impl Commands {
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
-        let (offset, is_repeat) = self.append(partition, command, identity).await?;
+        let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, identity).await? else {
+            return Ok(Outcome { is_repeat: true, ..Outcome::default() });
+        };
         let (question, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
         let erased = outcomes::ask(&self.cluster, partition, Target::Leader, question, deadline).await;
         let erased = erased.ok_or_else(|| {
@@ -80,7 +85,28 @@ impl Commands {
         Ok(outcome)
     }
 
-    /// Returns the offset at which the command counts, and whether that is of an earlier attempt.
+    /// Like [`Commands::append`], but `None` if the backup that this cluster was restored from has the command's whole effect.
+    async fn append_unless_restored(
+        &self,
+        partition: PartitionId,
+        mut command: Command,
+        mut identity: Option<Identity>,
+    ) -> Result<Option<(Offset, bool)>, CommandError> {
+        let owners = self.cluster.slots();
+        let mut slots: BTreeSet<u16> = (0..SLOTS).filter(|slot| owners[usize::from(*slot)] == partition).collect();
+        // Each restore since the first attempt can add one round.
+        loop {
+            let (offset, is_repeat) = self.append(partition, command.clone(), identity.clone()).await?;
+            let Some(coverage) = Coverage::from_offset(offset.0) else { return Ok(Some((offset, is_repeat))) };
+            // In doubt the command runs again, because data that was meant to be erased must not stay.
+            slots.retain(|slot| coverage.covers(*slot) != Some(true));
+            let Some(remainder) = restrict(command, &slots) else { return Ok(None) };
+            command = remainder;
+            identity = identity.as_ref().map(Identity::of_remainder);
+        }
+    }
+
+    /// Returns the offset at which the command counts, and whether that is of an earlier attempt. The offset may be a [`Coverage`].
     async fn append(
         &self,
         partition: PartitionId,
@@ -96,6 +122,9 @@ impl Commands {
         let entry = Entry::Command(CommandEntry { envelope, command }).encode();
         let appended =
             self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
+        if appended.answer == RESTORING_RESPONSE {
+            return Err(CommandError::Unavailable(RESTORING_MESSAGE.to_owned()));
+        }
         let verdicts: Option<DedupResults> = postcard::from_bytes(&appended.answer).ok();
         match verdicts.as_ref().map(|verdicts| (verdicts.offset, &verdicts.parts[..])) {
             Some((offset, [DedupResult::Accepted])) => Ok((Offset(offset), false)),
@@ -131,25 +160,12 @@ impl Commands {
         }
         parts.into_iter().map(|(partition, apps)| (partition, Selection::Named(apps))).collect()
     }
-
-    fn check_level(&self, level: u16) -> Result<(), CommandError> {
-        if self.cluster.feature_level() >= level {
-            return Ok(());
-        }
-        let nodes = self.cluster.status().nodes.into_iter();
-        let old = nodes.filter(|node| node.build.as_ref().is_none_or(|build| build.feature_level < level));
-        let old: Vec<_> = old.map(|node| NodeLabel { id: node.id, name: Some(node.name) }.to_string()).collect();
-        Err(match old.is_empty() {
-            true => CommandError::Unavailable("the cluster's feature level is about to be raised".to_owned()),
-            false => CommandError::OldNodes(old.join(", ")),
-        })
-    }
 }
 
 #[async_trait]
 impl Eraser for Commands {
     async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
-        self.check_level(LEVEL_COMMANDS)?;
+        feature_level::check(&self.cluster, LEVEL_COMMANDS)?;
         let identity = key.map(|key| identity(key, &command));
         let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
             let part = match command {
@@ -199,11 +215,12 @@ impl Eraser for Commands {
         minutes: MinuteChange,
         base: Option<u64>,
     ) -> Result<(u64, Window, MinuteRetention), CommandError> {
-        self.check_level(match window {
+        let level = match window {
             _ if !minutes.is_empty() => LEVEL_BREAKDOWNS,
             Some(Window::Quarter) => LEVEL_SCANS,
             _ => LEVEL_COMMANDS,
-        })?;
+        };
+        feature_level::check(&self.cluster, level)?;
         let is_complete = window.is_some() && minutes.hours.is_some() && minutes.bytes_max.is_some();
         let deadline = Instant::now() + APPEND_TIMEOUT;
         loop {
@@ -241,9 +258,42 @@ fn identity(producer: ProducerId, command: &Command) -> Identity {
     Identity { producer, sequence: Sequence(body_hash), body_hash, limits: TimeLimits::NONE }
 }
 
+/// Drops the named apps of other slots from a command; `None` if it selects nothing in `slots`. Other selections cannot be narrowed.
+fn restrict(mut command: Command, slots: &BTreeSet<u16>) -> Option<Command> {
+    let (Command::Count(selection) | Command::Erase(selection)) = &mut command;
+    let is_empty = match selection {
+        Selection::Named(apps) => {
+            apps.retain(|app, _| slots.contains(&app.slot()));
+            apps.is_empty()
+        }
+        Selection::Prefix(..) | Selection::Expired(_) => slots.is_empty(),
+    };
+    (!is_empty).then_some(command)
+}
+
 fn not_appended(error: AppendError) -> CommandError {
     match error {
         AppendError::TooLarge => CommandError::TooLarge,
         error => CommandError::Unavailable(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::{AppId, Hour, slot_of};
+
+    #[test]
+    fn a_retry_after_a_restore_erases_only_in_the_slots_that_the_first_attempt_missed() {
+        let named = |names: &[&str]| {
+            let apps = names.iter().map(|name| (AppId::new(name).unwrap(), Vec::new()));
+            Command::Erase(Selection::Named(apps.collect()))
+        };
+        let prefix = Command::Erase(Selection::Prefix("c".to_owned(), Hour(0)..Hour(1)));
+        let missed = BTreeSet::from([slot_of("cart")]);
+        assert_eq!(restrict(named(&["cart", "checkout"]), &missed), Some(named(&["cart"])));
+        assert_eq!(restrict(named(&["checkout"]), &missed), None);
+        assert_eq!(restrict(prefix.clone(), &missed), Some(prefix.clone()));
+        assert_eq!(restrict(prefix, &BTreeSet::new()), None);
     }
 }

@@ -99,7 +99,8 @@ pub fn encode(retention: &Retention, window: Window, minutes: MinuteRetention) -
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<(Retention, Window, MinuteRetention), format::Error> {
+/// Reads the settings of any version.
+pub fn decode(bytes: &[u8]) -> Result<(Retention, Window, MinuteRetention), format::Error> {
     let (retention, window): (Retention, Window) = match bytes.first() {
         Some(&VERSION_OF_HOURS) => (codec::open(LAYOUT, VERSION_OF_HOURS, bytes)?.last_value()?, Window::Hour),
         Some(&VERSION_WITH_WINDOW) => codec::open(LAYOUT, VERSION_WITH_WINDOW, bytes)?.last_value()?,

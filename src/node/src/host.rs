@@ -1,5 +1,6 @@
 //! What the cluster needs from the product: state machines for partitions, and answers to other nodes.
 
+use super::backup::{self, Replicas};
 use super::brokers;
 use super::outcomes;
 use super::settings::ClusterSettings;
@@ -34,6 +35,7 @@ pub struct ProductHost {
     led: OnceLock<LedPartitions>,
     kafka_address: OnceLock<String>,
     sources: OnceLock<Arc<Supervisor>>,
+    backups: OnceLock<Replicas>,
 }
 
 impl ProductHost {
@@ -58,6 +60,7 @@ impl ProductHost {
             led,
             kafka_address: OnceLock::new(),
             sources: OnceLock::new(),
+            backups: OnceLock::new(),
         }
     }
 
@@ -102,6 +105,11 @@ impl ProductHost {
         self.sources.get_or_init(|| supervisor);
     }
 
+    /// Responds to other nodes' requests for backups and restores from now on.
+    pub fn serve_backups(&self, replicas: Replicas) {
+        self.backups.get_or_init(|| replicas);
+    }
+
     /// Answers questions of other nodes from now on.
     pub fn answer_by(&self, led: LedPartitions) {
         // An error would mean a second call, but a node calls this once.
@@ -139,6 +147,10 @@ impl Host for ProductHost {
         if sources::is_request(&request) {
             let Some(supervisor) = self.sources.get() else { return Bytes::new() };
             return supervisor.serve(partition, &request).await;
+        }
+        if backup::is_request(&request) {
+            let Some(replicas) = self.backups.get() else { return Bytes::new() };
+            return replicas.serve(partition, &request).await;
         }
         if let Some(store) = self.store.get().filter(|_| outcomes::is_question(&request)) {
             return outcomes::serve(store, partition, &request).await;

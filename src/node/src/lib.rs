@@ -8,6 +8,7 @@
 mod admin;
 mod append;
 mod apps;
+mod backup;
 mod brokers;
 mod certificates;
 mod commands;
@@ -28,6 +29,7 @@ mod reads;
 mod settings;
 mod sources;
 
+pub use backup::{MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use certificates::ReadFile;
 pub use notice::NOTICE_FILE;
 
@@ -230,6 +232,7 @@ impl Node {
         let writer = Writer::new(environment, intake.clone(), append, kafka.bad_records.clone());
         let (supervisor, sources) = sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
+        host.serve_backups(backup::Replicas::start(environment, &cluster, &store, &aggregation));
         let otlp =
             hourmark_server::ingest::otlp::endpoints(intake.clone(), &node_config.otlp.exclude, metrics.otlp.clone());
         let source = NodeSource {
@@ -253,6 +256,7 @@ impl Node {
             admin,
             erase,
             sources,
+            backup::endpoints(environment, &cluster, settings, &gate),
             hourmark_server::access::endpoints(gate),
             hourmark_server::dashboard::endpoints(),
         ]));

@@ -12,7 +12,7 @@ use hourmark_model::format::{
     StoredSeries, StoredSummary,
 };
 use hourmark_query::{CallError, LeaderReads, Partitions, Progress, ReadError, StoredReads};
-use hourmark_store::{PartitionState, Store};
+use hourmark_store::{PartitionState, Reader, Store};
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
@@ -74,6 +74,8 @@ impl LeaderReads for OpenReads {
 impl OpenReads {
     async fn pass_barrier(&self, partition: PartitionId, deadline: Instant) -> Result<Offset, ReadError> {
         let replica = self.cluster.replica(partition).ok_or(ReadError::NoReplica)?;
+        // The stored rollups would reject the read too, but only after it has waited for the aggregator.
+        self.store.find(partition).as_ref().map_or(Ok(()), reject_restoring)?;
         barrier(&replica, deadline).await.map_err(|error| match error {
             cluster::ReadError::NotLeader => ReadError::NotLeader,
             error => ReadError::Unavailable(error.to_string()),
@@ -92,7 +94,7 @@ impl OpenReads {
 }
 
 /// The offset up to which an answer must include all events.
-async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
+pub async fn barrier(replica: &cluster::Replica, deadline: Instant) -> Result<Offset, cluster::ReadError> {
     if cluster::planted::has("no-read-barrier") {
         return replica.applied().borrow().ok_or(cluster::ReadError::NotLeader);
     }
@@ -110,29 +112,38 @@ pub struct StoreReads {
 }
 
 impl StoreReads {
-    fn find(&self, partition: PartitionId) -> Result<PartitionState, ReadError> {
+    /// Runs a read. A restore may begin or end meanwhile, so it is checked for on both sides.
+    async fn read<T, F>(&self, partition: PartitionId, read: impl FnOnce(Reader) -> F) -> Result<T, ReadError>
+    where
+        F: Future<Output = Result<T, hourmark_store::Error>>,
+    {
         // Without its state yet, a replica would answer that there are no events.
         let has_state = |state: &PartitionState| state.applied().is_some();
-        self.store.find(partition).filter(has_state).ok_or(ReadError::NoReplica)
+        let state = self.store.find(partition).filter(has_state).ok_or(ReadError::NoReplica)?;
+        reject_restoring(&state)?;
+        let found = read(state.reader()).await.map_err(|error| failed(&error))?;
+        reject_restoring(&state)?;
+        Ok(found)
     }
 }
 
 #[async_trait]
 impl StoredReads for StoreReads {
     async fn hours(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredHours, ReadError> {
-        let reader = self.find(partition)?.reader();
         let HourSelection { app, hours, hours_max } = selection.clone();
         let is_one_hour = is_one_hour(&hours);
-        // Only a range may read many rows from disk.
-        let is_quick = is_one_hour && !reader.may_wait();
-        let read = move || {
-            if is_one_hour && let (at, Some(row)) = reader.get(&app, hours.start)? {
-                return Ok(StoredHours { at, rows: vec![(hours.start, row)], has_more: false, is_known: true });
-            }
-            reader.range(&app, hours, hours_max)
-        };
-        let page = if is_quick { read() } else { self.tasks.blocking(read).await };
-        page.map_err(|error| failed(&error))
+        self.read(partition, |reader| async move {
+            // Only a range may read many rows from disk.
+            let is_quick = is_one_hour && !reader.may_wait();
+            let read = move || {
+                if is_one_hour && let (at, Some(row)) = reader.get(&app, hours.start)? {
+                    return Ok(StoredHours { at, rows: vec![(hours.start, row)], has_more: false, is_known: true });
+                }
+                reader.range(&app, hours, hours_max)
+            };
+            if is_quick { read() } else { self.tasks.blocking(read).await }
+        })
+        .await
     }
 
     async fn summary(&self, partition: PartitionId, selection: &HourSelection) -> Result<StoredSummary, ReadError> {
@@ -142,24 +153,23 @@ impl StoredReads for StoreReads {
             let hours = rows.into_iter().map(|(hour, _)| hour).collect();
             return Ok(StoredSummary { at, hours, rollup, has_more, is_known });
         }
-        let reader = self.find(partition)?.reader();
         let HourSelection { app, hours, hours_max } = selection.clone();
-        let page = self.tasks.blocking(move || reader.summary(&app, hours, hours_max)).await;
-        page.map_err(|error| failed(&error))
+        self.read(partition, |reader| self.tasks.blocking(move || reader.summary(&app, hours, hours_max))).await
     }
 
     async fn apps(&self, partition: PartitionId, selection: &AppSelection) -> Result<StoredApps, ReadError> {
-        let reader = self.find(partition)?.reader();
         let AppSelection { prefix, after, apps_max } = selection.clone();
-        let read = move || reader.apps(&prefix, after.as_deref(), apps_max);
-        // Writes look up single apps, and must not wait for queries.
-        let page = if apps_max == 1 { self.tasks.blocking(read).await } else { self.scanners.run(None, read).await };
-        page.map_err(|error| failed(&error))
+        self.read(partition, |reader| async move {
+            let read = move || reader.apps(&prefix, after.as_deref(), apps_max);
+            // Writes look up single apps, and must not wait for queries.
+            if apps_max == 1 { self.tasks.blocking(read).await } else { self.scanners.run(None, read).await }
+        })
+        .await
     }
 
     async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
-        let (reader, selection) = (self.find(partition)?.reader(), selection.clone());
-        self.scanners.run(None, move || reader.series(&selection)).await.map_err(|error| failed(&error))
+        let selection = selection.clone();
+        self.read(partition, |reader| self.scanners.run(None, move || reader.series(&selection))).await
     }
 
     async fn wait_consumed(
@@ -168,7 +178,9 @@ impl StoredReads for StoreReads {
         offset: Offset,
         deadline: Instant,
     ) -> Result<bool, ReadError> {
-        let mut consumed = self.store.find(partition).ok_or(ReadError::NoReplica)?.watch_consumed();
+        let state = self.store.find(partition).ok_or(ReadError::NoReplica)?;
+        reject_restoring(&state)?;
+        let mut consumed = state.watch_consumed();
         let reached = consumed.wait_for(|consumed| consumed.through >= Some(offset));
         Ok(timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok()))
     }
@@ -177,6 +189,10 @@ impl StoredReads for StoreReads {
         let figures = self.store.find(partition)?.figures();
         Some(Progress { consumed: figures.consumed, lag_events: figures.lag_events })
     }
+}
+
+fn reject_restoring(state: &PartitionState) -> Result<(), ReadError> {
+    if state.is_restoring() { Err(ReadError::restoring()) } else { Ok(()) }
 }
 
 /// A single hour is looked up by its key, which does not block if the row is in memory.

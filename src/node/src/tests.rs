@@ -1,6 +1,7 @@
 //! Runs a whole node in this process, with smaller values than the settings allow.
 
 use super::*;
+use hourmark_backup::cluster::{ClusterError, Page};
 use hourmark_client::{Client, Events};
 use std::path::Path;
 use tokio::sync::oneshot;
@@ -12,7 +13,8 @@ const HANG_GUARD: Duration = Duration::from_secs(120);
 /// A running node, which stops when it is dropped.
 struct Running {
     http: String,
-    _stop: oneshot::Sender<()>,
+    stop: oneshot::Sender<()>,
+    task: tokio::task::JoinHandle<()>,
 }
 
 async fn start(directory: &Path, config: Config) -> Running {
@@ -20,7 +22,7 @@ async fn start(directory: &Path, config: Config) -> Running {
     let (stop, stopped) = oneshot::channel();
     let (sender, ready) = oneshot::channel();
     let tasks = environment.tasks.clone();
-    tasks.spawn("node", async move {
+    let task = tasks.spawn("node", async move {
         let shutdown = async {
             let _ = stopped.await;
         };
@@ -31,7 +33,7 @@ async fn start(directory: &Path, config: Config) -> Running {
         .unwrap();
     });
     let ready = ready.await.expect("the node starts");
-    Running { http: ready.http_address, _stop: stop }
+    Running { http: ready.http_address, stop, task }
 }
 
 /// Events of one app. Each takes some twelve bytes in the log.
@@ -77,4 +79,48 @@ async fn the_log_stays_within_its_bound_although_one_partition_is_idle() {
     let summary = "/v1/apps/a/summary?from=2023-11-14&to=2023-11-16";
     let summary: serde_json::Value = client.ask(summary, HANG_GUARD).await.unwrap();
     assert_eq!(summary["count"], 300_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_node_exports_the_events_that_are_only_in_its_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = Config {
+        data_dir: directory.path().display().to_string(),
+        http_addr: "127.0.0.1:0".into(),
+        cluster_addr: "127.0.0.1:0".into(),
+        node_name: "n".into(),
+        partitions: 2,
+        segment_bytes: 256 << 10,
+        checkpoint_interval: Duration::from_secs(3600),
+        ..Config::default()
+    };
+    let node = start(directory.path(), config).await;
+    let client = Client::new(std::slice::from_ref(&node.http)).unwrap();
+    let (body, media_type) = (body(0, 100).into(), "application/x-ndjson");
+    let events = Events { body, media_type, encoding: None, producer: "p", sequence: 0, errors_max: 0 };
+    let give_up = Instant::now() + HANG_GUARD;
+    assert_eq!(client.send(&events, || give_up).await.unwrap().accepted, 100);
+    drop((client, node.stop));
+    // The node aborts this task when it has stopped.
+    let _ = node.task.await;
+
+    let stopped = (Environment::system(directory.path()).unwrap(), Engine::Journal);
+    let source = open_stopped_nodes(vec![stopped], MissingPartitions::Reject).await.unwrap();
+    let mut exported = 0;
+    for export in source.open(None).await.unwrap() {
+        assert!(matches!(source.page(export, 2).await, Err(ClusterError::ExportLost(_))), "no page can be skipped");
+        for number in 0.. {
+            let page = source.page(export, number).await.unwrap();
+            assert_eq!(source.page(export, number).await.unwrap(), page, "a retry gets the same page");
+            if let Page::End(totals) = page {
+                exported += totals.events;
+                break;
+            }
+        }
+    }
+    assert_eq!(exported, 100);
+    let warnings = source.metadata().await.unwrap().warnings;
+    for expected in ["are missing", "`admin_key`"] {
+        assert!(warnings.iter().any(|warning| warning.contains(expected)), "{warnings:?}");
+    }
 }

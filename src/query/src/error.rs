@@ -44,6 +44,7 @@ impl From<ReadError> for Error {
     fn from(error: ReadError) -> Error {
         match error {
             ReadError::Failed(reason) => Error::Failed(reason),
+            ReadError::Behind(reason) => Error::Unavailable(reason),
             ReadError::NoReplica => {
                 let advice = "query another node, or use the default consistency";
                 Error::Unavailable(format!("this node has no replica of the partition: {advice}"))

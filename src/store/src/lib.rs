@@ -12,7 +12,7 @@
 //!
 //! Invariants:
 //! - The stored rollups are exactly the aggregate of the log's entries up to `consumed`, with each event counted at most once, minus
-//!   what commands among those entries have erased.
+//!   what commands among those entries have erased, plus what restore steps among them have added.
 //! - The rollups of an app's routes and minutes are derived from the same checkpoints as its hours, and are erased with them.
 //! - The state on disk belongs to one `consumed`: rollups, producer sequences and counters are written in one batch.
 //! - What [`PartitionState`] reports as durable survives a power failure.
@@ -24,12 +24,13 @@
 //! sled may open damaged files without an error, so each partition is read completely some time after it was opened, and compared with
 //! its digest.
 //!
-//! Reading order: `dedup`, `state`, `blocks`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`.
+//! Reading order: `dedup`, `state`, `blocks`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`.
 
 mod blocks;
 mod dedup;
 mod delete;
 mod error;
+mod export;
 mod flush;
 mod maintenance;
 mod read;
@@ -42,6 +43,7 @@ mod tests;
 
 pub use dedup::{EDGE_SPAN, SEQUENCES_MIN};
 pub use error::Error;
+pub use export::Exporter;
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
 pub use state::breakdowns::StoredMinutes;

@@ -57,6 +57,7 @@ impl PartitionState {
         let losses = shared.rows.losses();
         let (state, mut checker) = (self.clone(), Checker::new(shared.lock().identities_at_consumed.limits().clone()));
         let mut capture = tasks.blocking(move || state.capture()).await?;
+        capture.limit_kept_bytes(OVERLAY_BYTES_MAX);
         let said = capture.summary().digest();
         let read = loop {
             let read;
@@ -67,7 +68,6 @@ impl PartitionState {
                 })
                 .await;
             match read {
-                Ok(true) if capture.kept_bytes() > OVERLAY_BYTES_MAX => break Err(Error::Busy),
                 Ok(true) => {}
                 Ok(false) => break checker.finish().map(|_| said),
                 Err(error) => break Err(error),

@@ -1,5 +1,6 @@
 //! Tests of the module as a whole.
 
+mod backups;
 mod blocks;
 mod breakdowns;
 mod crashes;

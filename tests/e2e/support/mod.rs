@@ -219,8 +219,8 @@ impl Node {
 
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
-        eventually("feature level 6", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 6)
+        eventually("the highest feature level", || {
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 7)
         });
     }
 

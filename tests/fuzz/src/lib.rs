@@ -2,6 +2,7 @@
 //!
 //! They share an environment without files, and functions that correct checksums, so that inputs get past those.
 
+pub mod backup;
 pub mod batch;
 pub mod entry;
 pub mod frames;

@@ -2,8 +2,8 @@
 //!
 //! ractor's mailboxes are unbounded, so the senders limit themselves. An aggregator has at most one `Wake` from its waker, one
 //! `CheckpointDone` and [`READS_WAITING_MAX`] reads waiting, and sends itself at most one `Wake` for each message it handles.
-//! `Tick` and `Check` are sent by timers: some hundred of them gather at an aggregator that hangs, until its supervisor replaces
-//! it.
+//! `Tick` and `Check` are sent by timers, and `Tick` also by backups: some hundred of them gather at an aggregator that hangs, until
+//! its supervisor replaces it.
 
 use crate::partition::{Partition, ProposeError};
 use cluster_base::{Offset, PartitionId, Term};

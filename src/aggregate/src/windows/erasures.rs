@@ -27,6 +27,11 @@ impl Erasures {
         }
     }
 
+    /// Notes that the table begins with a restore step, which erases nothing.
+    pub fn begin_with_restore_step(&mut self) {
+        self.has_command = true;
+    }
+
     /// Whether somebody waits for the table's checkpoint.
     pub fn has_command(&self) -> bool {
         self.has_command

@@ -12,7 +12,8 @@ use cluster_base::{Committed, HISTORY, Offset, Payload};
 use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours, Quarantined,
+    Batch, CheckpointReader, DELTA_RATIO, DETAILED_DELTA_RATIO, Entry, EntryBody, EventsEntry, FilledHours,
+    Quarantined, RestoreAction, RestoreStep,
 };
 use std::collections::VecDeque;
 
@@ -87,9 +88,14 @@ impl Filling {
     ///
     /// The table takes at most twice its own estimate, and the entry's deltas at most [`DELTA_RATIO`] times the entry's bytes, or
     /// [`DETAILED_DELTA_RATIO`] times if its events have details. A checkpoint entry adds nothing, or its own bytes if it cannot be read and is set aside. An empty table accepts any entry.
-    /// Only an empty one accepts a command, which has to find all events before it in the stored rollups.
+    /// Only an empty one accepts a command, which has to find all events before it in the stored rollups. The same holds for
+    /// a restore step, whose records are not part of the checkpoint.
     pub fn has_room_for(&self, entry: &Committed, arguments: &Arguments) -> bool {
         let Payload::Data(payload) = &entry.payload else { return true };
+        let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
+        if RestoreStep::is_entry(payload) {
+            return self.table.is_empty() || !counts();
+        }
         let bytes = self.table.bytes();
         let is_full = bytes >= arguments.settings.checkpoint_bytes;
         let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
@@ -100,7 +106,6 @@ impl Filling {
                 .is_ok_and(|entry| entry.parts.iter().any(|part| Batch::has_details(&part.batch)))
         };
         let has_room = fits(DETAILED_DELTA_RATIO) || (fits(ratio) && !has_details());
-        let counts = || arguments.partition.acceptance(entry.position.offset).is_some_and(|parts| parts.counts(0));
         let is_new_command = Entry::is_command(payload) && counts();
         self.table.is_empty() || (!is_full && !is_new_command && has_room)
     }
@@ -113,6 +118,9 @@ impl Filling {
         earlier: &EarlierHours<'_>,
         arguments: &Arguments,
     ) -> Result<(), Overtaken> {
+        if RestoreStep::is_entry(&payload) {
+            return self.pass_restore_step(offset, &payload, arguments);
+        }
         let read = match EntryBody::decode(&payload) {
             Ok(EntryBody::Events(events)) => Ok(Some(events)),
             Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
@@ -140,6 +148,18 @@ impl Filling {
         if let Err(error) = self.fold_events(offset, &payload, &events, earlier, arguments)? {
             self.quarantine(offset, events.events(), &error.to_string(), payload);
         }
+        Ok(())
+    }
+
+    /// Counts a restore step as an entry. Replicas merge its records with the checkpoint.
+    fn pass_restore_step(&mut self, offset: Offset, payload: &[u8], arguments: &Arguments) -> Result<(), Overtaken> {
+        if arguments.partition.acceptance(offset).ok_or(Overtaken)?.counts(0) {
+            self.erasures.begin_with_restore_step();
+            if let Ok(RestoreAction::Finish { baseline, .. }) = RestoreStep::decode(payload).map(|step| step.action) {
+                self.watermark.raise(baseline.watermark_ms);
+            }
+        }
+        self.table.pass_command();
         Ok(())
     }
 

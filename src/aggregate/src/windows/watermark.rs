@@ -33,6 +33,11 @@ impl Watermark {
         }
     }
 
+    /// Advances the watermark to that of a restored backup.
+    pub fn raise(&mut self, reached_ms: u64) {
+        self.reached_ms = self.reached_ms.max(reached_ms);
+    }
+
     /// Advances the watermark to `lag_ms` before the wall clock, because no events arrive that would, but only if that seals a
     /// window. Returns whether it did.
     pub fn advance_idle(&mut self, now_ms: u64, lag_ms: u64) -> bool {

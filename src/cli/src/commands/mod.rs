@@ -2,6 +2,7 @@
 
 pub mod apps;
 pub mod audit;
+pub mod backup;
 pub mod bad_records;
 pub mod certs;
 pub mod completions;
@@ -14,6 +15,7 @@ pub mod man;
 pub mod nodes;
 pub mod query;
 pub mod report;
+pub mod restore;
 pub mod send;
 pub mod settings;
 pub mod source;

@@ -40,9 +40,9 @@ pub struct Arguments {
     /// TOML configuration file. Its keys are the flag names with underscores, such as data_dir = "n1"
     #[arg(long, value_name = "FILE", env = unless_empty("HOURMARK_CONFIG"), hide_env_values = true)]
     config: Option<PathBuf>,
-    /// Start from a data directory that was copied or restored from a backup. Required if another node is unable to
-    /// confirm that the copy is current. If you restore all nodes from backups taken at different times, pass this flag
-    /// to every node
+    /// Start from a copied data directory. Required if another node is unable to confirm that the copy is current. If
+    /// the directories of all nodes were copied at different times, pass this flag to every node. Not needed after
+    /// `hourmark restore`
     #[arg(long)]
     restored: bool,
     /// Stop when stdin ends, so that a node does not outlive the process that started it

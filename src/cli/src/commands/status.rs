@@ -3,7 +3,7 @@
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::connection::{Connection, timeout};
 use crate::escape::escaped_lines;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
 use crate::output::{Format, Output, Table, json};
 use crate::{cluster_view, output, source_view};
 use futures::future::{join, join_all};
@@ -75,7 +75,8 @@ pub async fn run(arguments: &Arguments) -> Outcome {
     }
     let message = format!(
         "{} of {all} partitions have no leader with a majority, so they reject writes and serve only queries with \
-         --consistency local; start the nodes that are down, and check the network between the nodes",
+         --consistency local; start the nodes that are down, and check the network between the nodes\n\
+         {LOST_MAJORITY_HINT}",
         all - led
     );
     Err(Failure::new(Exit::Unavailable, message))

@@ -1,6 +1,7 @@
 //! `hourmark verify`: checks that all replicas are identical and that every event is accounted for. Digests and counters are
-//! compared between replicas at the same offset.
+//! compared between replicas at the same offset. With a target, it checks a backup instead.
 
+use crate::backups::{self, Storage, Summary};
 use crate::cluster_view::{ClusterView, NodeNames, NodeView, PartitionView};
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
@@ -10,15 +11,18 @@ use crate::{cluster_view, output};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
 use hourmark_client::{Client, Error};
+use hourmark_model::format::{LEVEL_BACKUPS, RESTORING_MESSAGE};
 use serde::Serialize;
+use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often to ask again while replicas are at different offsets.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Check that replicas match and no events are missing
+/// Check the replicas of a cluster, or a backup
 ///
 /// Requests a digest of each replica from every node. Replicas at the same `consumed_offset` must have the same digest.
 /// Every event in the log must be counted, a duplicate, quarantined or pending. Pending events come after
@@ -29,6 +33,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 ///
 /// The exit code is 1 if a check fails, if the offsets do not match before the timeout, or if a node does not respond.
 /// In the last case, the other nodes are still compared.
+///
+/// With TARGET, the command needs no cluster. It reads every file of a backup, and checks the checksums and the totals.
+/// The exit code is 1 if the backup is damaged, and 3 if there is no backup.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -36,13 +43,25 @@ Examples:
   hourmark verify
 
   # Allow more time on a busy cluster, and print the result as JSON
-  hourmark verify -o json --timeout 60s")]
+  hourmark verify -o json --timeout 60s
+
+  # Check the newest backup in a directory
+  hourmark verify /mnt/backups/hourmark")]
+#[command(mut_arg("instance_credentials", |flag| flag.requires("target")))]
 pub struct Arguments {
+    /// Directory or bucket with the backup to check, as for `hourmark backup`
+    #[arg(value_hint = clap::ValueHint::DirPath)]
+    target: Option<PathBuf>,
+    /// Name of the backup to check [default: the newest]
+    #[arg(long, value_name = "NAME", requires = "target")]
+    backup: Option<String>,
+    #[command(flatten)]
+    storage: Storage,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Maximum time to wait for all replicas to respond and reach the same offset
+    /// Maximum time to wait for all replicas to respond and reach the same offset, or to retry a request to TARGET
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
     timeout: Duration,
 }
@@ -76,8 +95,12 @@ enum Finding {
     Moving,
 }
 
-/// Asks every node until all replicas of each partition are at the same offset, and prints the verdicts.
+/// Asks every node until all replicas of each partition are at the same offset, and prints the verdicts. With a
+/// target, checks a backup instead.
 pub async fn run(arguments: &Arguments) -> Outcome {
+    if let Some(target) = &arguments.target {
+        return verify_backup(arguments, target).await;
+    }
     let client = arguments.connection.client()?;
     let give_up = Instant::now() + arguments.timeout;
     loop {
@@ -88,8 +111,27 @@ pub async fn run(arguments: &Arguments) -> Outcome {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
+        if view.feature_level >= Some(LEVEL_BACKUPS) && is_restoring(&client).await {
+            return Err(Failure::new(Exit::Failed, RESTORING_MESSAGE));
+        }
         return show(&comparison, &NodeNames::of(&view), arguments.output.format());
     }
+}
+
+/// The replicas of a partly restored cluster are identical, and only a query shows that data is missing.
+async fn is_restoring(client: &Client) -> bool {
+    let response = client.ask::<IgnoredAny>("/v1/apps?limit=1", POLL_INTERVAL).await;
+    matches!(response, Err(Error::Unavailable { last, .. }) if last.contains(RESTORING_MESSAGE))
+}
+
+async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {
+    let context = backups::context(arguments.storage.open(target)?, arguments.timeout);
+    let verified = hourmark_backup::verify(&context, arguments.backup.as_deref()).await;
+    drop(context);
+    let (manifest, _) = verified.map_err(backups::failure)?;
+    Summary::of(&manifest).print(arguments.output.format())?;
+    tell(format_args!("backup {} is complete and undamaged", manifest.name));
+    Ok(())
 }
 
 fn time_left(give_up: Instant) -> Duration {

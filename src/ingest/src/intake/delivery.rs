@@ -10,10 +10,12 @@
 //! Deduplication works on whole parts, so every attempt must send a partition the same events. The body is the same, but the clock and
 //! the retention may have changed. [`limits_to_store`], [`limits_for_retry`] and [`announce_to_all_partitions`] handle these cases.
 //!
+//! A request that a restored backup has in part takes both steps again for the rest of its events, see [`Delivery::deliver_remainder`].
+//!
 //! These invariants are asserted:
 //!
 //! - The home partition has decided on the sequence before any other part is sent.
-//! - An attempt sends each partition at most one part.
+//! - An attempt sends each partition at most one part under the same identity.
 //! - The receipt reports each event exactly once, as accepted or as a duplicate.
 
 use super::source::{Hashing, Source};
@@ -26,9 +28,10 @@ use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
 use hourmark_auth::Denied;
-use hourmark_model::domain::{DedupResult, Expiry, Identity, ProducerId, Sequence, TimeLimits};
+use hourmark_model::domain::{Coverage, DedupResult, Expiry, Identity, ProducerId, SLOTS, Sequence, TimeLimits};
 use hourmark_model::format::Part;
 use hourmark_readers::Reason;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -41,6 +44,16 @@ pub(super) struct Delivery<'a> {
     pub(super) deadline: Instant,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,
+}
+
+/// A request of which a restored backup has some or all events.
+struct Restored {
+    source: Arc<dyn Source>,
+    /// Its limits are those of the first attempt.
+    identity: Identity,
+    /// The limits with which this attempt is parsed.
+    retry_limits: TimeLimits,
+    coverage: Coverage,
 }
 
 /// A request whose sequence the home partition has accepted, now or in an earlier attempt.
@@ -123,7 +136,11 @@ impl<'a> Delivery<'a> {
     /// Delivers a request with an identity: first to the home partition, then to the others.
     async fn deliver_identified(&self, request: Request, identified: Identified) -> Result<Receipt, Error> {
         let HomeDecision { home, identity, receipt, remaining, events_total } =
-            self.send_to_home(request, identified).await?;
+            match self.send_to_home(request, identified).await? {
+                ControlFlow::Continue(decision) => decision,
+                // Boxed, because it is large and only retries across a restore need it.
+                ControlFlow::Break(restored) => return Box::pin(self.deliver_remainder(restored)).await,
+            };
         assert!(
             remaining.partitions.iter().all(|part| part.partition != home),
             "the home partition {home:?} must have decided on its part before the other parts are sent"
@@ -133,8 +150,12 @@ impl<'a> Delivery<'a> {
         Ok(receipt)
     }
 
-    /// Sends the home partition its part, and waits for the decision on the sequence.
-    async fn send_to_home(&self, mut request: Request, identified: Identified) -> Result<HomeDecision, Error> {
+    /// Sends the home partition its part, and waits for the decision on the sequence. Breaks if a restored backup has the request.
+    async fn send_to_home(
+        &self,
+        mut request: Request,
+        identified: Identified,
+    ) -> Result<ControlFlow<Restored, HomeDecision>, Error> {
         let Identified { source, mut identity } = identified;
         let Identity { limits, body_hash, .. } = identity;
         let slots = self.intake.shared.append.slots();
@@ -147,6 +168,12 @@ impl<'a> Delivery<'a> {
         let home_part = request.take(home);
         let mut home_events = home_part.events;
         let outcome = self.send(home_part, Some(identity.clone())).await?;
+
+        if let Some((coverage, first_limits)) = restored_attempt(outcome) {
+            identity.limits = first_limits;
+            let retry_limits = limits_for_retry(first_limits, limits, stored_limits);
+            return Ok(ControlFlow::Break(Restored { source, identity, retry_limits, coverage }));
+        }
 
         // A retry must have the same events as the first attempt in all partitions. If that attempt had other time limits, the body is
         // parsed again. The home partition has its events already, so its new part is only counted for the receipt.
@@ -176,7 +203,47 @@ impl<'a> Delivery<'a> {
         if expiry.is_some() && request.rejections.may_have(Reason::Expired) {
             announce_to_all_partitions(&mut request, &slots, home);
         }
-        Ok(HomeDecision { home, identity, receipt, remaining: request, events_total })
+        Ok(ControlFlow::Continue(HomeDecision { home, identity, receipt, remaining: request, events_total }))
+    }
+
+    /// Reports the events that the backup has as duplicates, and delivers the others under [`Identity::of_remainder`].
+    ///
+    /// After a further restore the remainder has a coverage too, and so a remainder of its own.
+    async fn deliver_remainder(&self, restored: Restored) -> Result<Receipt, Error> {
+        let Restored { source, mut identity, retry_limits, mut coverage } = restored;
+        let slots = self.intake.shared.append.slots();
+        // Covered slots get IDs from `SLOTS` on, which no partition has. One ID for all of them could exceed the limit of a batch.
+        let mut targets = slots.to_vec();
+        loop {
+            for (slot, target) in (0..SLOTS).zip(&mut targets) {
+                if coverage.covers(slot).ok_or(Error::SequenceExpired)? && target.0 < SLOTS {
+                    target.0 += SLOTS;
+                }
+            }
+            let table = Arc::from(targets.as_slice());
+            let (mut request, _) =
+                self.intake.read(source.clone(), Hashing::Skipped, retry_limits, table, &self.permit).await?;
+            // Other limits may let in events of other apps. The quota was charged already.
+            authorization::check_scope(&request, self.permit.allowance())?;
+            let events_total = request.event_count();
+            request.partitions.retain(|part| part.partition.0 < SLOTS);
+            let mut receipt = Receipt { duplicate: events_total - request.event_count(), ..Receipt::default() };
+            if !request.partitions.is_empty() {
+                identity = identity.of_remainder();
+                let home = slots[usize::from(identity.producer.slot())];
+                let home_part = request.take(home);
+                let home_events = home_part.events;
+                let outcome = self.send(home_part, Some(identity.clone())).await?;
+                if let Some((next, _)) = restored_attempt(outcome) {
+                    coverage = next;
+                    continue;
+                }
+                receipt.add(home, home_events, outcome)?;
+            }
+            let receipt = self.send_parts(request, Some(identity), receipt).await?;
+            receipt.assert_accounts_for(events_total);
+            return Ok(receipt);
+        }
     }
 
     /// Sends all parts of `request` concurrently, and adds their outcomes to `receipt`.
@@ -230,6 +297,12 @@ impl<'a> Delivery<'a> {
         let part = Part { identity, events, batch };
         self.intake.batcher(partition).send(part, self.deadline, self.permit.clone())
     }
+}
+
+/// Returns the coverage and the time limits of the first attempt, if a partition knows the request from a restored backup.
+fn restored_attempt(outcome: Outcome) -> Option<(Coverage, TimeLimits)> {
+    let DedupResult::Duplicate { offset, limits } = outcome.result else { return None };
+    Some((Coverage::from_offset(offset)?, limits))
 }
 
 /// Returns the time limits that the home partition stores for retries. `clock_limits`: those that `request` was parsed with.
@@ -288,7 +361,8 @@ impl Receipt {
             DedupResult::Expired => return Err(Error::SequenceExpired),
             DedupResult::TableFull => return Err(Error::TooManyProducers),
         }
-        if events > 0 {
+        // Restored events have no offset, and every query includes them.
+        if events > 0 && restored_attempt(outcome).is_none() {
             self.token.add(partition, Offset(outcome.offset));
         }
         Ok(())

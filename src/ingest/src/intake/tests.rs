@@ -1,5 +1,7 @@
 //! Whole requests to a log with faults: their answers, and which events count.
 
+mod restore;
+
 use super::*;
 use crate::Overloaded;
 use crate::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment, permit};

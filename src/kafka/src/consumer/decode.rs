@@ -6,7 +6,7 @@ use crate::values::{Mapper, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::{Permit, Source as _};
 use hourmark_model::domain::{Expiry, TimeLimits, slot_of};
-use hourmark_model::format::{Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,6 +15,9 @@ use std::sync::Arc;
 
 /// The values in a chunk, unless it is a single record. Their events fit into any batch, even if `{id}` makes all routes longer.
 const CHUNK_BYTES_MAX: usize = WEIGHTED_BATCH_BYTES_MAX / 4;
+
+/// Takes the place of the partition for events that a restored backup already has.
+const COUNTED: u16 = u16::MAX;
 
 /// The events of consecutive offsets of a topic partition. A chunk starts where the previous one has ended.
 pub struct Chunk {
@@ -34,6 +37,8 @@ pub struct Decoder {
     pub expiry: Option<Arc<Expiry>>,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
+    /// The events to leave out. None of these offsets may lie inside a wanted range.
+    pub counted: Vec<CountedOffsets>,
     /// The limit for a decompressed record batch.
     pub batch_bytes_max: usize,
     /// No further record batch is read once this many decompressed bytes were. The rest is fetched again.
@@ -133,10 +138,16 @@ impl Decoder {
         permit: &mut Permit,
     ) -> Result<Chunk, records::Error> {
         let slots = &self.slots;
-        let partition_of = |app: &str| slots[usize::from(slot_of(app))].0;
+        let ahead: Vec<&CountedOffsets> =
+            self.counted.iter().filter(|counted| counted.offsets.get(&topic_partition) >= Some(&end)).collect();
+        let partition_of = |app: &str| {
+            let slot = slot_of(app);
+            if ahead.iter().any(|counted| counted.has_slot(slot)) { COUNTED } else { slots[usize::from(slot)].0 }
+        };
         let mut sink = Sink::new(&mut self.builder, self.limits, Expired::by(self.expiry.as_deref()), &partition_of);
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
+        batches.retain(|(partition, ..)| *partition != COUNTED);
         // Only a single record of very many lines can be this large. It must not block the records after it.
         if batches.iter().any(|(_, _, batch)| batch.len() > Batch::bytes_max(batch)) {
             batches.clear();

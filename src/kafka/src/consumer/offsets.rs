@@ -7,7 +7,7 @@
 //! ```
 
 use cluster_base::PartitionId;
-use hourmark_model::format::TopicOffsets;
+use hourmark_model::format::{CountedOffsets, TopicOffsets};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -15,20 +15,26 @@ use std::ops::Range;
 pub struct Offsets {
     start: TopicOffsets,
     stored: BTreeMap<PartitionId, TopicOffsets>,
+    counted: Vec<CountedOffsets>,
 }
 
 impl Offsets {
     /// `stored` must have all Hourmark partitions.
-    pub fn new(start: TopicOffsets, stored: BTreeMap<PartitionId, TopicOffsets>) -> Offsets {
-        Offsets { start, stored }
+    pub fn new(
+        start: TopicOffsets,
+        stored: BTreeMap<PartitionId, TopicOffsets>,
+        counted: Vec<CountedOffsets>,
+    ) -> Offsets {
+        Offsets { start, stored, counted }
     }
 
-    /// Returns the next offsets of a topic partition that the same Hourmark partitions need.
+    /// Returns the next offsets of a topic partition that the same Hourmark partitions need, for the same slots.
     pub fn wanted(&self, topic_partition: i32) -> Range<u64> {
         let start = self.start_of(topic_partition);
         let all = self.stored.values().map(|stored| next(stored, topic_partition, start));
         let lowest = all.clone().min().unwrap_or(start);
-        lowest..all.filter(|offset| *offset > lowest).min().unwrap_or(u64::MAX)
+        let counted = self.counted.iter().filter_map(|counted| counted.offsets.get(&topic_partition).copied());
+        lowest..all.chain(counted).filter(|offset| *offset > lowest).min().unwrap_or(u64::MAX)
     }
 
     /// Notes that the [wanted](Offsets::wanted) offsets before `end` were read, and returns the range that each partition must get.

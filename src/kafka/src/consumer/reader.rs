@@ -217,7 +217,7 @@ impl Reader {
         for (partition, offsets) in std::iter::zip(partitions, join_all(requests).await) {
             stored.insert(partition, offsets?);
         }
-        Ok(Offsets::new(self.definition.start.clone(), stored))
+        Ok(Offsets::new(self.definition.start.clone(), stored, self.definition.counted.clone()))
     }
 
     /// Fetches and decodes a round, and advances `offsets` past it.
@@ -275,7 +275,8 @@ impl Reader {
         if readable.is_empty() {
             return Ok(round);
         }
-        let mut decoder = self.writer.decoder(fetch.mapper.clone(), ROUND_DECOMPRESSED_BYTES / fetch.leader_count);
+        let budget_bytes = ROUND_DECOMPRESSED_BYTES / fetch.leader_count;
+        let mut decoder = self.writer.decoder(fetch.mapper.clone(), self.definition.counted.clone(), budget_bytes);
         let work = move |permit: &mut Permit| {
             catching_panics(|| {
                 for (partition, wanted) in readable {

@@ -12,7 +12,10 @@ use cluster_base::Secret;
 use cluster_base::environment::{Environment, lock};
 use hourmark_ingest::{Intake, Settings, testing};
 use hourmark_metrics::Metrics;
-use hourmark_model::format::{Brokers, Sasl, SaslMechanism, SourceDefinition, SourceId, SourceMode, TopicOffsets};
+use hourmark_model::domain::slot_of;
+use hourmark_model::format::{
+    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceId, SourceMode, TopicOffsets,
+};
 use log::Log;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -52,6 +55,7 @@ impl World {
             exclude: Vec::new(),
             start: TopicOffsets::new(),
             mode: SourceMode::Active,
+            counted: Vec::new(),
         };
         World { environment, kafka, log, bad_records, writer, definition }
     }
@@ -122,6 +126,31 @@ async fn records_of_every_codec_count_once_although_appends_fail_and_a_stale_rea
         }
         reading(&world.reader(), world.catch_up()).await;
         world.assert_counted(0..300);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_source_counts_exactly_the_events_that_its_backups_lack() {
+    // The partitions of two earlier clusters: number, number of partitions, and next offset.
+    let copies: [(u16, u16, u64); 4] = [(0, 2, 45), (1, 2, 22), (1, 5, 70), (3, 5, 33)];
+    for subset in 0..16_u32 {
+        let mut world = World::new(1);
+        lock(&world.log.0).failure_interval = [0, 5][subset as usize % 2];
+        for batch in 0..4_u64 {
+            world.partition(0, |partition| partition.produce(0, -1, batch * 20..batch * 20 + 20));
+        }
+        world.definition.start = [(0, 10)].into();
+        for (place, (partition, partitions, offset)) in copies.into_iter().enumerate() {
+            if subset & (1 << place) != 0 {
+                world.definition.counted.push(CountedOffsets { partition, partitions, offsets: [(0, offset)].into() });
+            }
+        }
+        world.catch_up().await;
+        world.assert_counted((10..80_u64).filter(|id| {
+            let slot = slot_of(&format!("app-{}", id % 13));
+            let has_event = |copy: &CountedOffsets| slot % copy.partitions == copy.partition && *id < copy.offsets[&0];
+            !world.definition.counted.iter().any(has_event)
+        }));
     }
 }
 

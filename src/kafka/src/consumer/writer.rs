@@ -9,7 +9,7 @@ use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{Append, Intake};
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
-use hourmark_model::format::{Batch, BatchBuilder, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
+use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl Writer {
     }
 
     /// Returns a decoder with the time limits and the retention that apply now.
-    pub(super) fn decoder(&self, mapper: Arc<Mapper>, budget_bytes: usize) -> Decoder {
+    pub(super) fn decoder(&self, mapper: Arc<Mapper>, counted: Vec<CountedOffsets>, budget_bytes: usize) -> Decoder {
         let now = self.intake.now();
         let settings = self.intake.settings();
         let time = |time: Duration| EventTime(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
@@ -56,6 +56,7 @@ impl Writer {
             limits,
             expiry: self.append.expiry(),
             slots: self.append.slots(),
+            counted,
             batch_bytes_max: settings.body_bytes_max,
             budget_bytes,
             builder: BatchBuilder::default(),

@@ -3,6 +3,7 @@
 use super::TimeLimits;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// Longest producer id in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 256;
@@ -10,6 +11,7 @@ pub const PRODUCER_ID_BYTES_MAX: usize = 256;
 // The IDs that `ProducerId::is_reserved` keeps from clients.
 const BODIES: &str = "  bodies";
 const KAFKA_PREFIX: &str = "   k";
+const REMAINDER_PREFIX: &str = "  remainder ";
 pub(crate) const SOURCE_PREFIX: &str = "  source ";
 
 /// A producer's name for itself: 1 to [`PRODUCER_ID_BYTES_MAX`] bytes of UTF-8 without control characters.
@@ -51,7 +53,7 @@ impl ProducerId {
 
     /// Whether replicas have special rules for this ID, so that a client must not choose it. All of these start with spaces.
     pub fn is_reserved(&self) -> bool {
-        self.is_of_bodies() || self.is_of_kafka() || self.is_of_source()
+        self.is_of_bodies() || self.is_of_kafka() || self.is_of_source() || self.0.starts_with(REMAINDER_PREFIX)
     }
 
     /// The name.
@@ -117,6 +119,22 @@ pub struct Identity {
     pub limits: TimeLimits,
 }
 
+impl Identity {
+    /// Returns the identity under which a retry sends the events that its [`Coverage`](super::Coverage) lacks.
+    ///
+    /// Each such request has a producer of its own, because the sequences of different kinds of producers have no common order.
+    /// Partitions store the name, so it must never change.
+    pub fn of_remainder(&self) -> Identity {
+        // The run of a Kafka batch differs between attempts.
+        let sequence = match self.producer.is_of_kafka() {
+            true => Sequence(KafkaSequence::from(self.sequence).first.into()),
+            false => self.sequence,
+        };
+        let hash = xxh3_128_with_seed(self.producer.0.as_bytes(), sequence.0);
+        Identity { producer: ProducerId(format!("{REMAINDER_PREFIX}{hash:032x}")), sequence, ..*self }
+    }
+}
+
 /// What became of one part of an entry. It depends only on the log's order, so all replicas agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DedupResult {
@@ -124,7 +142,7 @@ pub enum DedupResult {
     Accepted,
     /// A retry: the same request was accepted before and counts there.
     Duplicate {
-        /// Offset of the entry with the accepted attempt.
+        /// Offset of the entry with the accepted attempt, or a [`Coverage`](super::Coverage) if a restore has brought the request.
         offset: u64,
         /// The limits of event time of the accepted attempt.
         limits: TimeLimits,
@@ -218,6 +236,19 @@ mod tests {
         assert_eq!(postcard::from_bytes::<Identity>(&bytes), Ok(identity));
         bytes[1] = b'\n';
         assert!(postcard::from_bytes::<Identity>(&bytes).is_err());
+    }
+
+    #[test]
+    fn all_attempts_of_a_kafka_batch_have_the_same_remainder() {
+        let remainder = |first, run| {
+            let sequence = KafkaSequence { first, run }.into();
+            let producer = ProducerId::of_kafka(1, 0, 2, 3);
+            Identity { producer, sequence, body_hash: 7, limits: TimeLimits::NONE }.of_remainder()
+        };
+        assert_eq!(remainder(50, 0), remainder(50, 20));
+        assert_ne!(remainder(50, 0).producer, remainder(60, 0).producer);
+        assert!(remainder(50, 0).producer.is_reserved());
+        crate::format::golden::check("remainder-identity-v1", &postcard::to_allocvec(&remainder(50, 0)).unwrap());
     }
 
     #[test]

@@ -17,7 +17,11 @@ pub const LEVEL_BREAKDOWNS: u16 = 5;
 /// [ranges of offsets](super::SourceRange) in events entries, and the requests for their offsets and progress.
 pub const LEVEL_KAFKA: u16 = 6;
 
+/// Backups and restores: the requests for exports, [restore steps](super::RestoreStep), version 5 of a partition's state, version 2 of the
+/// source definitions, and the time of the last backup in the metadata.
+pub const LEVEL_BACKUPS: u16 = 7;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_KAFKA;
+pub const FEATURE_LEVEL: u16 = LEVEL_BACKUPS;

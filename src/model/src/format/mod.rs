@@ -3,6 +3,7 @@
 //! To change a layout, give it a new version number, and keep the decoder of the old version and its golden bytes under
 //! `tests/golden`. `docs/reference/formats.md` lists all layouts.
 
+mod backup;
 mod batch;
 mod block;
 mod cell;
@@ -14,6 +15,7 @@ mod entry;
 pub mod golden;
 mod level;
 mod reads;
+mod restore;
 mod rollup;
 mod scan;
 mod series;
@@ -21,6 +23,10 @@ mod source;
 mod stored_at;
 mod token;
 
+pub use backup::{
+    Baseline, PartitionHead, Period, RECORD_REQUESTS_MAX, Record, RecordTotals, RememberedRequest, RequestsRecord,
+    RollupsRecord,
+};
 pub use batch::{BATCH_BYTES_MAX, Batch, BatchBuilder, Detail, WEIGHTED_BATCH_BYTES_MAX};
 pub use block::{Block, Encoded, Unpacked};
 pub use cell::{Breakdowns, Cell, MinuteLimits};
@@ -30,10 +36,15 @@ pub use checkpoint::{
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
-pub use level::{FEATURE_LEVEL, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS};
+pub use level::{
+    FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS,
+};
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,
+};
+pub use restore::{
+    RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
 pub use rollup::{StoredRollup, put as put_rollup, take as take_rollup};
 pub use scan::{AppRollups, Periods, ScanSelection, Scanned, StoredScan};
@@ -42,7 +53,8 @@ pub use series::{
     StoredSeries, add_to,
 };
 pub use source::{
-    Brokers, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode, SourceRange, TopicOffsets,
+    Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
+    SourceRange, TopicOffsets,
 };
 pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

@@ -1,7 +1,7 @@
 //! Sources, which read Kafka topics: their definitions, and the ranges of offsets that they commit. Both need [`super::LEVEL_KAFKA`].
 //!
-//! The definitions are a sealed layout (version 1, CRC32C) of [`SourceDefinitions`] in postcard. A [`SourceRange`] is the identity of a
-//! part in an events entry:
+//! The definitions are a sealed layout (version 2, CRC32C) of [`SourceDefinitions`] in postcard. Version 1 lacks the field `counted`, and
+//! is written unless a restore has filled it. A [`SourceRange`] is the identity of a part in an events entry:
 //!
 //! | field of the identity | meaning |
 //! |---|---|
@@ -19,6 +19,11 @@ use std::ops::Range;
 
 const LAYOUT: &str = "source definitions";
 const VERSION: u8 = 1;
+const VERSION_WITH_COUNTED: u8 = 2;
+
+/// The fields of a [`SourceDefinition`] in version 1.
+type DefinitionV1 =
+    (SourceId, Brokers, Option<String>, String, BTreeMap<String, String>, Vec<String>, TopicOffsets, SourceMode);
 
 /// Identifies a source. It is random, so a source that gets the name of a removed one does not get its offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,6 +55,19 @@ pub struct SourceDefinition {
     pub start: TopicOffsets,
     /// Whether it should run.
     pub mode: SourceMode,
+    /// The events after `start` that a restored backup already has.
+    pub counted: Vec<CountedOffsets>,
+}
+
+/// How far one partition of a backup had read a topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedOffsets {
+    /// The partition of the original cluster.
+    pub partition: u16,
+    /// The number of partitions of that cluster.
+    pub partitions: u16,
+    /// The partition had the events of its slots from all records before these offsets.
+    pub offsets: TopicOffsets,
 }
 
 /// Whether a source should run.
@@ -124,12 +142,52 @@ impl SourceId {
     pub fn producer_prefix(self) -> String {
         format!("{SOURCE_PREFIX}{:016x}/", self.0)
     }
+
+    /// Returns the source and the topic partition in a producer ID; `None` if it is not that of a range.
+    pub fn of_producer(producer: &str) -> Option<(SourceId, i32)> {
+        let (id, topic_partition) = producer.strip_prefix(SOURCE_PREFIX)?.split_once('/')?;
+        Some((SourceId(u64::from_str_radix(id, 16).ok()?), topic_partition.parse().ok()?))
+    }
+}
+
+impl CountedOffsets {
+    /// Returns whether the partition had this slot.
+    pub fn has_slot(&self, slot: u16) -> bool {
+        slot.checked_rem(self.partitions) == Some(self.partition)
+    }
+}
+
+impl SourceDefinition {
+    /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
+    pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
+        let mut next = self.start.clone();
+        // A topic partition that any Hourmark partition lacks keeps its start.
+        for topic_partition in stored.iter().take(1).flat_map(TopicOffsets::keys) {
+            let lowest = stored.iter().map(|offsets| offsets.get(topic_partition).copied().unwrap_or(0)).min();
+            let offset = next.entry(*topic_partition).or_default();
+            *offset = lowest.unwrap_or(0).max(*offset);
+        }
+        next
+    }
+
+    fn into_v1(self) -> DefinitionV1 {
+        (self.id, self.brokers, self.kafka_cluster, self.topic, self.fields, self.exclude, self.start, self.mode)
+    }
+
+    fn from_v1((id, brokers, kafka_cluster, topic, fields, exclude, start, mode): DefinitionV1) -> SourceDefinition {
+        SourceDefinition { id, brokers, kafka_cluster, topic, fields, exclude, start, mode, counted: Vec::new() }
+    }
 }
 
 impl SourceDefinitions {
     /// Writes them, including their credentials.
     pub fn encode(&self) -> Bytes {
-        codec::seal_value(VERSION, self)
+        if self.0.values().any(|source| !source.counted.is_empty()) {
+            return codec::seal_value(VERSION_WITH_COUNTED, self);
+        }
+        let sources: BTreeMap<&String, DefinitionV1> =
+            self.0.iter().map(|(name, source)| (name, source.clone().into_v1())).collect();
+        codec::seal_value(VERSION, &sources)
     }
 
     /// Reads them. A cluster that never had a source has no bytes.
@@ -137,7 +195,12 @@ impl SourceDefinitions {
         if bytes.is_empty() {
             return Ok(SourceDefinitions::default());
         }
-        codec::open(LAYOUT, VERSION, bytes)?.last_value()
+        if bytes.first() == Some(&VERSION_WITH_COUNTED) {
+            return codec::open(LAYOUT, VERSION_WITH_COUNTED, bytes)?.last_value();
+        }
+        let sources: BTreeMap<String, DefinitionV1> = codec::open(LAYOUT, VERSION, bytes)?.last_value()?;
+        let sources = sources.into_iter().map(|(name, fields)| (name, SourceDefinition::from_v1(fields)));
+        Ok(SourceDefinitions(sources.collect()))
     }
 }
 
@@ -185,11 +248,11 @@ mod revealed {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::format::{Entry, EventsEntry, Part, golden};
 
-    fn definitions() -> SourceDefinitions {
+    pub fn definitions() -> SourceDefinitions {
         let (username, password) = (Secret::new("alice"), Secret::new("hunter2"));
         let sasl = Some(Sasl { mechanism: SaslMechanism::ScramSha512, username, password });
         let definition = SourceDefinition {
@@ -201,6 +264,7 @@ mod tests {
             exclude: vec!["/ping".to_owned()],
             start: [(0, 5), (1, 300)].into(),
             mode: SourceMode::Stopped("why".to_owned()),
+            counted: Vec::new(),
         };
         SourceDefinitions([("shop".to_owned(), definition)].into())
     }
@@ -213,9 +277,27 @@ mod tests {
 
         let identity = SourceRange { source: SourceId(7), topic_partition: 12, offsets: 5..300 }.identity();
         assert_eq!(SourceRange::offsets_of(&identity), Some(5..300));
+        assert_eq!(SourceId::of_producer(identity.producer.as_str()), Some((SourceId(7), 12)));
         let parts = vec![Part { identity: Some(identity), events: 0, batch: Bytes::new() }];
         let entry = Entry::Events(EventsEntry { edge: 1, edge_sequence: 2, stamp_ms: 3, parts });
         golden::check("source-range-v1", &entry.encode());
+    }
+
+    #[test]
+    fn layout_with_counted_offsets_never_changes() {
+        let mut definitions = definitions();
+        let counted = CountedOffsets { partition: 1, partitions: 3, offsets: [(1, 320)].into() };
+        definitions.0.get_mut("shop").unwrap().counted.push(counted);
+        golden::check("source-definitions-v2", &definitions.encode());
+        assert_eq!(SourceDefinitions::decode(&golden::read("source-definitions-v2")), Ok(definitions));
+    }
+
+    #[test]
+    fn a_source_continues_at_its_lowest_stored_offset_but_not_before_its_start() {
+        let source = &definitions().0["shop"];
+        assert_eq!(source.next_offsets(&[TopicOffsets::new()]), source.start);
+        let stored: [TopicOffsets; 2] = [[(0, 20), (1, 100), (2, 9)].into(), [(0, 10), (1, 100)].into()];
+        assert_eq!(source.next_offsets(&stored), TopicOffsets::from([(0, 10), (1, 300), (2, 0)]));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_ingest::{Append, AppendError};
-use hourmark_model::domain::{DedupResult, DedupResults};
+use hourmark_model::domain::{Coverage, DedupResult, DedupResults};
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,6 +23,7 @@ pub fn append(append: ClusterAppend, tasks: Tasks) -> Arc<dyn Append> {
         () if has("lost-acks") => Arc::new(LostAcks { append, entries: AtomicU64::new(0) }),
         () if has("forgetful-receipt") => Arc::new(ForgetfulReceipt(append)),
         () if has("expired-returns") => Arc::new(TakesExpired(append)),
+        () if has("ignores-coverage") => Arc::new(IgnoresCoverage(append)),
         () => append,
     }
 }
@@ -133,6 +134,37 @@ impl Append for ForgetfulReceipt {
             }
         }
         Ok(encode(&verdicts))
+    }
+}
+
+/// Treats a restored request like one of this cluster's log, whichever of its parts the backup had.
+struct IgnoresCoverage(Arc<ClusterAppend>);
+
+#[async_trait]
+impl Append for IgnoresCoverage {
+    fn slots(&self) -> Arc<[PartitionId]> {
+        self.0.slots()
+    }
+
+    fn identifies_bodies(&self) -> bool {
+        self.0.identifies_bodies()
+    }
+
+    fn stores_details(&self) -> bool {
+        self.0.stores_details()
+    }
+
+    async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        let response = self.0.append(partition, entry, deadline).await?;
+        let Ok(mut results) = postcard::from_bytes::<DedupResults>(&response) else { return Ok(response) };
+        for result in &mut results.parts {
+            if let DedupResult::Duplicate { offset, .. } = result
+                && Coverage::from_offset(*offset).is_some()
+            {
+                *offset = 0;
+            }
+        }
+        Ok(encode(&results))
     }
 }
 

@@ -42,8 +42,17 @@ impl SourceManager for Manager {
         let position = if from == SourceStart::Latest { Position::Stable } else { Position::Earliest };
         let (kafka_cluster, start) = self.look_up(&brokers, &topic, position).await?;
         let id = SourceId(self.definitions.environment.entropy.next_u64());
-        let new =
-            SourceDefinition { id, brokers, kafka_cluster, topic, fields, exclude, start, mode: SourceMode::Active };
+        let new = SourceDefinition {
+            id,
+            brokers,
+            kafka_cluster,
+            topic,
+            fields,
+            exclude,
+            start,
+            mode: SourceMode::Active,
+            counted: Vec::new(),
+        };
         self.definitions.change(|sources| add(sources, name, &new)).await
     }
 
@@ -106,8 +115,11 @@ impl Manager {
 
     async fn describe(&self, name: String, source: SourceDefinition) -> SourceResponse {
         let mut reader = None;
+        let mut next_offsets = TopicOffsets::new();
         if source.mode == SourceMode::Active {
             reader = messages::progress(&self.definitions.cluster, self.definitions.home(source.id), source.id).await;
+        } else if let Some(stored) = messages::stored_offsets(&self.definitions.cluster, source.id).await {
+            next_offsets = source.next_offsets(&stored);
         }
         let node = reader.as_ref().map(|(node, _)| node.0);
         let progress = reader.map(|(_, progress)| progress).unwrap_or_default();
@@ -123,6 +135,8 @@ impl Manager {
             offset: read.offset,
             end_offset: read.end,
         });
+        let idle =
+            next_offsets.into_iter().map(|(partition, offset)| SourcePartition { partition, offset, end_offset: None });
         SourceResponse {
             status: SourceStatus {
                 name,
@@ -140,7 +154,7 @@ impl Manager {
             sasl: source.brokers.sasl.map(|sasl| sasl.mechanism),
             fields: source.fields,
             exclude: source.exclude,
-            partitions: partitions.collect(),
+            partitions: partitions.chain(idle).collect(),
         }
     }
 }
@@ -211,6 +225,7 @@ mod tests {
             exclude: Vec::new(),
             start: [(0, id)].into(),
             mode: SourceMode::Active,
+            counted: Vec::new(),
         }
     }
 

@@ -5,13 +5,14 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Cluster, NodeId, PartitionId, Target};
+use futures::future::try_join_all;
 use hourmark_kafka::consumer::{Progress, StoredOffsets};
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{SourceId, TopicOffsets};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 const LAYOUT: &str = "message about a source";
 const VERSION: u8 = 129;
@@ -49,6 +50,15 @@ pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) ->
     let request = encode(&Request::Progress(source));
     let response = cluster.call(home, Target::Leader, request, Instant::now() + PROGRESS_TIMEOUT).await.ok()?;
     decode::<Option<(NodeId, Progress)>>(&response).flatten()
+}
+
+/// Returns the stored offsets of a source in each partition; `None` if a leader does not report them soon.
+pub async fn stored_offsets(cluster: &Cluster, source: SourceId) -> Option<Vec<TopicOffsets>> {
+    let leaders = LeaderOffsets(cluster.clone());
+    let requests: Vec<_> =
+        cluster.partitions().into_iter().map(|partition| leaders.offsets(partition, source)).collect();
+    let stored = timeout(PROGRESS_TIMEOUT, try_join_all(requests)).await;
+    stored.ok()?.ok()
 }
 
 /// Requests stored offsets from the leaders.

@@ -8,7 +8,7 @@
 //! Rollups are sent in the layout of stored rows (`format::rollup`), checksum included. A rollup that the asking node has cached in its
 //! current version is not sent. The transport adds a checksum for the whole message.
 
-use super::replica::{AppsPage, BEHIND_PREFIX, Progress, ReadError};
+use super::replica::{AppsPage, BEHIND_PREFIX, Progress, RESTORING_PREFIX, ReadError};
 use super::scan_message::{ScanResponse, SeriesResponse};
 use crate::scan::accumulator::Reduction;
 use crate::state::Version;
@@ -142,7 +142,11 @@ impl From<WireError> for ReadError {
         match error {
             WireError::NotLeader => ReadError::NotLeader,
             WireError::NoReplica => ReadError::NoReplica,
-            WireError::Unavailable(reason) if reason.starts_with(BEHIND_PREFIX) => ReadError::Behind(reason),
+            WireError::Unavailable(reason)
+                if reason.starts_with(BEHIND_PREFIX) || reason.starts_with(RESTORING_PREFIX) =>
+            {
+                ReadError::Behind(reason)
+            }
             WireError::Unavailable(reason) => ReadError::Unavailable(reason),
             WireError::Failed(reason) => ReadError::Failed(reason),
         }

@@ -10,8 +10,8 @@
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
 use hourmark_model::format::{
-    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps,
-    StoredHours, StoredSeries, StoredSummary,
+    AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, RESTORING_MESSAGE, SeriesSelection,
+    StoredApps, StoredHours, StoredSeries, StoredSummary,
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -92,7 +92,8 @@ pub enum ReadError {
     /// There was no result before the deadline, for example because there is no quorum. A retry may succeed.
     #[error("no result before the deadline: {0}")]
     Unavailable(String),
-    /// The aggregation cannot catch up before the deadline, so a retry is useless. Create it with [`ReadError::behind`].
+    /// The aggregation cannot catch up before the deadline, so a retry is useless. Create it with [`ReadError::behind`] or
+    /// [`ReadError::restoring`].
     #[error("no result before the deadline: {0}")]
     Behind(String),
     /// The replica's store cannot be read.
@@ -102,8 +103,15 @@ pub enum ReadError {
 
 /// The start of the message of [`ReadError::Behind`]. Nodes recognize the error by these words, so they must never change.
 pub(super) const BEHIND_PREFIX: &str = "aggregation is behind";
+/// The same for [`ReadError::restoring`].
+pub(super) const RESTORING_PREFIX: &str = "the cluster is being restored";
 
 impl ReadError {
+    /// Reports that the partition has only a part of its data, because a backup is being restored.
+    pub fn restoring() -> ReadError {
+        ReadError::Behind(RESTORING_MESSAGE.to_owned())
+    }
+
     /// Reports that the leader needs about `time` to aggregate the `events` that are acknowledged but not in its stored rollups.
     pub fn behind(partition: PartitionId, events: u64, time: Duration) -> ReadError {
         ReadError::Behind(format!(

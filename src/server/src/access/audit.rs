@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use cluster::environment::lock;
-use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, SecretHash};
+use cluster::{AUDIT_RECORDS_MAX, AppendError, AuditRecord, LOST_MAJORITY_ADVICE, SecretHash};
 use hourmark_api::{AuditEntry, AuditResponse};
 use hourmark_auth::account::Account;
 use serde::Deserialize;
@@ -72,6 +72,8 @@ impl Audit {
     }
 
     /// Records what is about to be done, unless it is a `dry_run`. After an error it must not be done.
+    ///
+    /// Once the record is stored, this node has all metadata that the cluster had decided before the call.
     pub async fn begin(&self, what: &str, dry_run: bool) -> Result<(), Problem> {
         let Some(entry) = &self.0 else { return Ok(()) };
         let record = {
@@ -85,7 +87,9 @@ impl Audit {
         entry.store(record, DECISION_TIMEOUT).await.map_err(|error| {
             lock(&entry.draft).0 = Stage::Abandoned;
             Problem::unavailable(
-                format!("nothing was changed, because the audit log cannot be written: {error}"),
+                format!(
+                    "nothing was changed, because the audit log cannot be written: {error}; {LOST_MAJORITY_ADVICE}"
+                ),
                 RETRY_AFTER,
             )
         })?;

@@ -45,7 +45,7 @@ impl Gate for KeyGate {
                 return ready(rejection(&request, problem)).boxed();
             }
         };
-        let audit = changes_something(request.method(), need)
+        let audit = changes_something(request.method(), request.uri().path(), need)
             .then(|| Audit::open(self, &request, peer, account.as_deref(), secret, need));
         if let Some(account) = account {
             request.extensions_mut().insert(account);

@@ -3,6 +3,7 @@
 use crate::http::is_ingest;
 use axum::http::Method;
 use hourmark_auth::key::{Key, Right};
+use hourmark_backup::protocol;
 
 /// What a request needs in a closed cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,8 +58,10 @@ impl Requirement {
 }
 
 /// Whether a request belongs in the audit.
-pub fn changes_something(method: &Method, need: Requirement) -> bool {
-    !method.is_safe() && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
+pub fn changes_something(method: &Method, path: &str, need: Requirement) -> bool {
+    // One backup or restore has thousands of these. They have an effect only after a request that is recorded.
+    let is_transfer = matches!(path, protocol::PAGE | protocol::ADD);
+    !method.is_safe() && !is_transfer && !matches!(need, Requirement::ForItsApps(Right::Write | Right::Read))
 }
 
 #[cfg(test)]
@@ -77,7 +80,17 @@ mod tests {
         ] {
             let need = Requirement::of(&method, path);
             assert_eq!(need, Requirement::ForAllApps(Right::Admin), "{method} {path}");
-            assert_eq!(changes_something(&method, need), method != Method::GET, "{method} {path}");
+            assert_eq!(changes_something(&method, path, need), method != Method::GET, "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn only_an_admin_backs_up_or_restores_and_all_but_the_transfers_are_audited() {
+        use protocol::{ADD, BEGIN, COMPLETE, FINISH, METADATA, OPEN, PAGE};
+        for path in [OPEN, PAGE, METADATA, COMPLETE, BEGIN, ADD, FINISH] {
+            let need = Requirement::of(&Method::POST, path);
+            assert_eq!(need, Requirement::ForAllApps(Right::Admin), "{path}");
+            assert_eq!(changes_something(&Method::POST, path, need), path != PAGE && path != ADD, "{path}");
         }
     }
 }

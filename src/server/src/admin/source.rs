@@ -67,6 +67,11 @@ pub trait Source: Send + Sync + 'static {
         BTreeMap::new()
     }
 
+    /// Returns when the cluster's last successful backup began, in ms since the epoch; 0 if there was none.
+    fn last_backup_ms(&self) -> u64 {
+        0
+    }
+
     /// The metrics of the busiest apps with this prefix, as the text of a scrape. It comes soon, also without a majority.
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String;
 }

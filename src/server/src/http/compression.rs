@@ -24,6 +24,10 @@ pub enum Encoding {
     Zstd,
 }
 
+/// An extension of a response that is never compressed.
+#[derive(Debug, Clone, Copy)]
+pub struct Uncompressed;
+
 /// A compressed answer. It holds the original, which counts towards the limit of unread answers until it is dropped.
 struct Compressed {
     bytes: Vec<u8>,
@@ -68,7 +72,9 @@ impl Encoding {
 
 /// Whether an answer gains by being compressed.
 pub fn is_worthwhile(response: &Response<Body>) -> bool {
-    response.status() == StatusCode::OK && response.body().size_hint().exact().is_some_and(|bytes| bytes >= BYTES_MIN)
+    response.status() == StatusCode::OK
+        && response.body().size_hint().exact().is_some_and(|bytes| bytes >= BYTES_MIN)
+        && response.extensions().get::<Uncompressed>().is_none()
 }
 
 /// Compresses an answer that [`is_worthwhile`].

@@ -28,6 +28,7 @@ mod parameters;
 mod routes;
 mod server;
 
+pub(crate) use compression::Uncompressed;
 pub use error::{PROBLEM_MEDIA_TYPE, Problem};
 pub use gate::{Gate, Peer};
 pub use json::read_json;

@@ -2,6 +2,7 @@
 
 use crate::http::Problem;
 use axum::http::StatusCode;
+use cluster::LOST_MAJORITY_ADVICE;
 use hourmark_auth::RequestQuota;
 use hourmark_ingest::AppendError;
 use hourmark_ingest::DecompressError;
@@ -9,6 +10,7 @@ use hourmark_ingest::Intake;
 use hourmark_ingest::Overloaded;
 use hourmark_ingest::intake::Error;
 use hourmark_metrics::Resource;
+use hourmark_model::format::RESTORING_MESSAGE;
 use std::time::Duration;
 
 /// The code of a request that exceeds the node's budget for events in flight.
@@ -113,8 +115,12 @@ pub fn rejection(error: Error) -> Problem {
             let detail = format!("{error}: synchronize the clocks. Some events may have been counted; {RETRY_IS_SAFE}");
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "clock_skew", detail).retry_after(RETRY_AFTER_CLOCK)
         }
-        Error::Append(AppendError::Unavailable(_)) => {
-            let detail = format!("{error}; some, all or none of the events may have been counted, and {RETRY_IS_SAFE}");
+        Error::Append(AppendError::Unavailable(reason)) => {
+            let mut detail =
+                format!("{error}; some, all or none of the events may have been counted, and {RETRY_IS_SAFE}");
+            if reason != RESTORING_MESSAGE {
+                detail += &format!("; {LOST_MAJORITY_ADVICE}");
+            }
             Problem::unavailable(detail, RETRY_AFTER)
         }
     }

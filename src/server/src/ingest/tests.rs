@@ -290,6 +290,7 @@ async fn without_a_majority_the_client_is_told_to_come_back() {
     let seen = site.post_lines(GOOD).await;
     assert_eq!(seen.refusal(), (503, "unavailable".to_owned()));
     assert_eq!(seen.headers[header::RETRY_AFTER], "1");
+    assert!(seen.json().to_string().contains("--from-data-dir"));
     assert_eq!((site.metrics.requests.get(), site.metrics.refused.get()), (1, 1));
 }
 

@@ -424,6 +424,7 @@ async fn without_a_leader_the_refusal_comes_in_bounded_time() {
         let seen = ask(&router, path).await;
         assert_eq!(seen.refusal(), (503, "unavailable".to_owned()));
         assert_eq!(seen.headers[header::RETRY_AFTER], "1");
+        assert!(seen.json().to_string().contains("--from-data-dir"), "{path}");
         assert!(begin.elapsed() <= fake.settings.read_timeout);
     }
     assert_eq!(fake.metrics.query.unavailable.get(), 4);
@@ -518,6 +519,15 @@ async fn a_leader_that_is_far_behind_is_not_asked_again() {
     let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
     assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
     assert!(seen.json().to_string().contains("needs about 40 s to aggregate 7000000 more events"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_fails_immediately_during_a_restore() {
+    let (fake, asked) = (Fake::new(1), tokio::time::Instant::now());
+    fake.set_leaders(Leaders::Send(encode_response(&Err(ReadError::restoring()))));
+    let seen = ask(&fake.router(), "/v1/apps/a/hours/2026-11-22T20").await;
+    assert_eq!((seen.refusal().0, asked.elapsed().as_millis()), (503, 0));
+    assert!(seen.json().to_string().contains("is being restored"));
 }
 
 fn version() -> Version {

@@ -26,7 +26,7 @@ const PREFIX: &str = "\0";
 
 /// Returns the first attempt of the request with this hash, if it is remembered.
 pub fn find<T: Slot>(table: &SequenceWindows<T>, hash: u64, hour: u32) -> Option<&T> {
-    let recent = generations(table).filter(|(_, window)| hour < window.seen_hour().saturating_add(AGE_MAX_HOURS));
+    let recent = generations(table).filter(|(_, window)| is_recent(window.seen_hour(), hour));
     recent.filter_map(|(_, window)| window.get(hash)).next()
 }
 
@@ -41,13 +41,28 @@ pub fn remember<T: Slot>(table: &mut SequenceWindows<T>, hash: u64, first: T, ho
     table.insert(&owner, hash, first, offset);
 }
 
+/// Returns whether a window of the table of producers is a generation.
+pub fn is_generation(owner: &[u8]) -> bool {
+    owner.starts_with(PREFIX.as_bytes())
+}
+
+/// Returns whether the hashes of a generation from `seen_hour` are still recognised in `hour`.
+pub fn is_recent(seen_hour: u32, hour: u32) -> bool {
+    hour < seen_hour.saturating_add(AGE_MAX_HOURS)
+}
+
+/// Returns the name of the generation that the entry at `offset` begins. Names sort by age.
+pub fn generation_name(offset: u64) -> Owner {
+    format!("{PREFIX}{offset:020}").as_bytes().into()
+}
+
 fn begin_generation<T: Slot>(table: &mut SequenceWindows<T>, hour: u32, offset: u64) -> Owner {
     let existing: Vec<Owner> = generations(table).map(|(owner, _)| owner.clone()).collect();
     for oldest in existing.iter().rev().skip(GENERATIONS - 1) {
         table.evict(oldest);
     }
-    // Names sort by age, and are never used again. An entry has fewer parts than a generation, so it begins at most one.
-    let owner: Owner = format!("{PREFIX}{offset:020}").as_bytes().into();
+    // Names are never used again. An entry has fewer parts than a generation, so it begins at most one.
+    let owner = generation_name(offset);
     table.admit(&owner, hour);
     owner
 }

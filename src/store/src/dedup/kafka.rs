@@ -28,7 +28,8 @@ const LOOKBACK: u64 = 1 << 28;
 /// wrap ahead.
 const IDLE_LOOKBACK: u64 = 1 << 20;
 
-const MARKER: ProducerSlot = ProducerSlot { body_hash: 0, offset: u64::MAX, limits: TimeLimits::NONE };
+/// Begins a forgotten stretch.
+pub const MARKER: ProducerSlot = ProducerSlot { body_hash: 0, offset: u64::MAX, limits: TimeLimits::NONE };
 
 type Window = SequenceWindow<ProducerSlot>;
 

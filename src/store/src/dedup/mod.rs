@@ -19,16 +19,21 @@
 //! - Of a Kafka producer, only a few batches are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
 //!
+//! A restore adds the requests of a backup, see `restore.rs`.
+//!
 //! The limits are constants, because replicas with different limits would give different verdicts.
 
 mod bodies;
 mod kafka;
+mod restore;
 pub mod sequence_windows;
 mod sources;
 
+pub use restore::{requests_records, source_offsets};
+
 use hourmark_model::domain::{Acceptance, DedupResult, DedupResults, Identity, KafkaSequence, MS_PER_HOUR, TimeLimits};
 use hourmark_model::format::codec::{Reader, put_limits, put_varint, take_limits};
-use hourmark_model::format::{Envelope, Error, PARTS_MAX, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{Envelope, Error, PARTS_MAX, RestorePhase, SourceId, SourceRange, TopicOffsets};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 
 /// Sequences that are remembered of each producer.
@@ -138,6 +143,8 @@ pub struct Identities {
     pub edges: SequenceWindows<IngestNodeSlot>,
     /// The log's clock: the largest stamp of any entry, ms since the epoch.
     pub clock_ms: u64,
+    /// How far the partition has been restored.
+    pub restore_phase: RestorePhase,
     limits: Limits,
 }
 
@@ -183,7 +190,13 @@ impl IngestNodeSlot {
 impl Identities {
     /// Empty tables.
     pub fn new(limits: Limits) -> Identities {
-        Identities { producers: SequenceWindows::new(), edges: SequenceWindows::new(), clock_ms: 0, limits }
+        Identities {
+            producers: SequenceWindows::new(),
+            edges: SequenceWindows::new(),
+            clock_ms: 0,
+            restore_phase: RestorePhase::None,
+            limits,
+        }
     }
 
     /// A copy that shares memory with this one and does not record changes.
@@ -192,6 +205,7 @@ impl Identities {
             producers: self.producers.untracked(),
             edges: self.edges.untracked(),
             clock_ms: self.clock_ms,
+            restore_phase: self.restore_phase,
             limits: self.limits.clone(),
         }
     }
@@ -213,8 +227,12 @@ impl Identities {
 
     /// Decides about the entry at `offset` and remembers it.
     pub fn decide(&mut self, offset: u64, envelope: &Envelope) -> Decision {
-        self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
         let parts = envelope.identities.len();
+        // Nothing is remembered, so the same entry can count after the restore.
+        if self.restore_phase.is_restoring() {
+            return Decision::Fresh(DedupResults { offset, parts: vec![DedupResult::TableFull; parts] });
+        }
+        self.clock_ms = self.clock_ms.max(envelope.stamp_ms);
         let edge = envelope.edge.to_be_bytes();
         // Has this edge sent the entry before?
         if let Some(window) = self.edges.window(&edge) {

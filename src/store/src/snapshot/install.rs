@@ -4,6 +4,7 @@
 //! 2. When all of them are there and durable, one row makes that generation the current one.
 //! 3. The rows of other generations are removed in the background, and again whenever the partition is opened.
 
+use super::totals::RowTotals;
 use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::blocks::packing::Packing;
 use crate::dedup::{Identities, Limits};
@@ -12,9 +13,7 @@ use crate::error::Error;
 use crate::rows::keys::RowKind;
 use crate::rows::series::Series;
 use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
-use crate::state::breakdowns::BreakdownTotals;
 use crate::state::load::{encode_current, window_row};
-use crate::state::recent_row::rollup_hash;
 use crate::state::summary::{StateSummary, row_hash};
 use crate::state::tail::Tail;
 use crate::state::{Condition, PartitionState, Shared};
@@ -35,11 +34,7 @@ pub struct Checker {
     /// The summary, and whether its digest of the rows uses the current hash, see [`StateSummary::decode_any`].
     header: Option<(StateSummary, bool)>,
     identities: Identities,
-    rollups: u64,
-    /// In these rollups.
-    events: u128,
-    rows_digest: u64,
-    breakdowns: BreakdownTotals,
+    totals: RowTotals,
     /// The suffix of the last rollup, and that of the last piece of a quarantined entry.
     last: [Vec<u8>; 2],
     rows: u64,
@@ -53,10 +48,7 @@ impl Checker {
         Checker {
             header: None,
             identities,
-            rollups: 0,
-            events: 0,
-            rows_digest: 0,
-            breakdowns: BreakdownTotals::default(),
+            totals: RowTotals::default(),
             last: Default::default(),
             rows: 0,
             is_over: false,
@@ -72,7 +64,7 @@ impl Checker {
     pub fn read_next(&mut self, capture: &mut Capture) -> Result<bool, Error> {
         // Rollups need not be encoded and decoded again to be counted.
         if let Some(page) = capture.next_rollups()? {
-            page.iter().for_each(|((series, window), stored)| self.count(series, *window, stored));
+            page.iter().for_each(|((series, window), stored)| self.totals.add(series, *window, stored));
             return Ok(true);
         }
         let chunk = capture.next_chunk()?;
@@ -115,7 +107,7 @@ impl Checker {
                 let (series, window) = Series::split(suffix).ok_or("the key of a rollup is malformed")?;
                 self.follows(suffix)?;
                 let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
-                self.count(&series, window, &stored);
+                self.totals.add(&series, window, &stored);
                 Ok(())
             }
             Some(RowKind::Quarantined) => {
@@ -126,21 +118,11 @@ impl Checker {
                 if Some(offset) > consumed.map(|consumed| consumed.0) {
                     return Err(format!("quarantined entry {offset} is beyond the end of the snapshot"));
                 }
-                self.rows_digest ^= row_hash(suffix, value);
+                self.totals.digest ^= row_hash(suffix, value);
                 Ok(())
             }
             _ => window_row(&mut self.identities, suffix, value),
         }
-    }
-
-    fn count(&mut self, series: &Series, window: Hour, stored: &StoredRollup) {
-        let hash = rollup_hash(&series.suffix(window), stored);
-        if let Some(bucket) = series.bucket() {
-            return self.breakdowns.add(bucket, &stored.rollup, hash);
-        }
-        self.rollups += 1;
-        self.events += u128::from(stored.rollup.events());
-        self.rows_digest ^= hash;
     }
 
     /// Refuses a row that is repeated or out of order. A repeated one would be counted twice, but stored once.
@@ -159,25 +141,13 @@ impl Checker {
         let summary = self.header.take().filter(|_| self.is_over);
         let (mut summary, has_digest) = summary.ok_or_else(|| Error::Snapshot("it is truncated".to_owned()))?;
         if !has_digest {
-            summary.rows_digest = self.rows_digest;
+            summary.rows_digest = self.totals.digest;
         }
-        let found = StateSummary {
-            rollups: self.rollups,
-            rows_digest: self.rows_digest,
-            identities_digest: self.identities.digest(),
-            ..summary.clone()
-        };
-        self.breakdowns.minutes_from = summary.minutes_from();
-        if found != summary || self.breakdowns != summary.breakdowns.clone().unwrap_or_default() {
+        if self.identities.digest() != summary.identities_digest {
             return Err(Error::Snapshot("its rows do not match its digest".to_owned()));
         }
-        let (counted, erased) = (summary.tally.counted, summary.erasures.events);
-        if self.events + u128::from(erased) != u128::from(counted) {
-            return Err(Error::Snapshot(format!(
-                "it contains {} events and {erased} erased events, but should account for {counted}",
-                self.events
-            )));
-        }
+        self.totals.check(&summary).map_err(Error::Snapshot)?;
+        self.identities.restore_phase = summary.restore.phase;
         self.identities.clock_ms = summary.clock_ms;
         self.identities.producers.take_dirty();
         self.identities.edges.take_dirty();

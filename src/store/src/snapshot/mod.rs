@@ -17,6 +17,7 @@
 
 pub mod install;
 pub mod overlay;
+pub mod totals;
 
 use super::blocks::SeriesWindow;
 use super::error::{Error, damaged};
@@ -28,7 +29,7 @@ use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
 use crate::state::quarantine;
-use crate::state::summary::StateSummary;
+use crate::state::summary::{StateSummary, row_hash};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::environment::lock;
@@ -179,7 +180,12 @@ impl Capture {
         let page = self.shared.blocks(self.generation).page(taken);
         self.check_current()?;
         let page = page.inspect_err(|error| self.shared.report(self.generation, error))?;
-        let mut page = self.lock_overlay().take_page(page);
+        let mut overlay = self.lock_overlay();
+        if overlay.is_abandoned() {
+            return Err(Error::Busy);
+        }
+        let mut page = overlay.take_page(page);
+        drop(overlay);
         let minutes_from = self.summary.minutes_from();
         page.retain(|((series, hour), stored)| {
             !series.has_minutes_before(minutes_from) && !self.tombstones.hide(series, *hour, stored)
@@ -187,9 +193,25 @@ impl Capture {
         Ok(Some(page))
     }
 
-    /// Bytes of the old values that flushes had to keep for it.
-    pub fn kept_bytes(&self) -> usize {
-        self.lock_overlay().kept_bytes()
+    /// Takes the windows of the producers, which are then in no chunk.
+    pub fn take_producers(&mut self) -> BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>> {
+        std::mem::take(&mut self.producers)
+    }
+
+    /// Returns the XOR of the hashes of the rows of quarantined entries, in place of reading any chunk. Blocks.
+    pub fn quarantine_digest(&mut self) -> Result<u64, Error> {
+        self.stage = Stage::Quarantined(vec![RowKind::Quarantined as u8]);
+        let mut digest = 0;
+        while self.stage != Stage::End {
+            self.read_on()?;
+            self.pending.drain(..).for_each(|(suffix, value)| digest ^= row_hash(&suffix, &value));
+        }
+        Ok(digest)
+    }
+
+    /// Limits the bytes of the old values that flushes keep for it. Once they exceed it, reading rollups fails with [`Error::Busy`].
+    pub fn limit_kept_bytes(&self, bytes_max: usize) {
+        self.lock_overlay().limit(bytes_max);
     }
 
     /// An error if rows of its generation may have been removed.

@@ -21,6 +21,9 @@ pub struct Overlay {
     /// Whether all have been taken.
     is_over: bool,
     kept_bytes: usize,
+    kept_bytes_max: Option<usize>,
+    /// Whether it has exceeded that limit, and has dropped its rollups.
+    is_abandoned: bool,
 }
 
 impl Overlay {
@@ -35,7 +38,7 @@ impl Overlay {
     /// Whether the rollup in the store has to be kept before it is overwritten.
     pub fn needs(&self, series: &Series, hour: Hour) -> bool {
         let place = (series.clone(), hour);
-        !self.is_over && self.taken.as_ref() < Some(&place) && !self.rollups.contains_key(&place)
+        !self.is_over && !self.is_abandoned && self.taken.as_ref() < Some(&place) && !self.rollups.contains_key(&place)
     }
 
     /// Keeps the rollup that the store has, `None` if it has none.
@@ -43,12 +46,21 @@ impl Overlay {
         if self.needs(series, hour) {
             self.kept_bytes += bytes(old.as_ref());
             self.rollups.insert((series.clone(), hour), old.map(Arc::new));
+            if self.kept_bytes_max.is_some_and(|max| self.kept_bytes > max) {
+                self.is_abandoned = true;
+                self.rollups.clear();
+            }
         }
     }
 
-    /// About how many bytes more it takes than at its least.
-    pub fn kept_bytes(&self) -> usize {
-        self.kept_bytes
+    /// Limits the bytes that flushes may add. The flush that exceeds the limit frees them, because the reader may be idle.
+    pub fn limit(&mut self, kept_bytes_max: usize) {
+        self.kept_bytes_max = Some(kept_bytes_max);
+    }
+
+    /// Returns whether the limit was exceeded, so that no further page can be taken.
+    pub fn is_abandoned(&self) -> bool {
+        self.is_abandoned
     }
 
     /// The last rollup of the last page that was taken.

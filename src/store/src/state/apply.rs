@@ -8,6 +8,7 @@ use super::breakdowns::BreakdownTotals;
 use super::cells::{self, SeriesDeltas};
 use super::recent::{Recent, SeriesRows};
 use super::recent_row::RecentRow;
+use super::restore::Restoring;
 use super::tail::{EntryKind, Enveloped, TailEntry};
 use super::{Condition, DeltaCounts, Inner, PartitionState, Shared, quarantine};
 use crate::dedup::Decision;
@@ -25,7 +26,8 @@ use cluster_base::{
 use hourmark_model::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Cell, Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, MinuteLimits, StoredRollup,
+    Cell, Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, MinuteLimits, RESTORING_RESPONSE,
+    RestoreStep, StoredRollup,
 };
 use std::collections::BTreeSet;
 use std::io;
@@ -41,9 +43,11 @@ impl StateMachine for PartitionState {
         self.shared.lock().durable.clone()
     }
 
-    /// The answer is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a [`CheckpointResult`] for a checkpoint, and
-    /// empty for anything else. An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to
-    /// every replica and build, so all of them count nothing of it, and the aggregator sets it aside.
+    /// The answer is [`hourmark_model::domain::DedupResults`] in postcard for events and commands, a [`CheckpointResult`] for a checkpoint,
+    /// the resulting phase for a restore step, and empty for anything else. During a restore, events and commands get [`RESTORING_RESPONSE`].
+    ///
+    /// An entry that only a newer build could read is an error. Damaged events or checkpoints are the same to every replica and build, so
+    /// all of them count nothing of it, and the aggregator sets it aside.
     fn apply(&self, entry: Committed) -> io::Result<Bytes> {
         match self.shared.begin(entry)? {
             Begun::Done(answer) => Ok(answer),
@@ -58,6 +62,7 @@ impl StateMachine for PartitionState {
     /// Entries of events are quick, because only their headers are read. Each row of a checkpoint takes about half a microsecond.
     fn pace(&self, payload: &Bytes) -> Pace {
         match Entry::checkpoint(payload) {
+            None if RestoreStep::is_entry(payload) => Pace::Long,
             None => Pace::Quick,
             Some(checkpoint) if checkpoint.len() < LONG_BYTES && !self.shared.lock().tail.has_commands() => {
                 Pace::InTurn
@@ -117,6 +122,10 @@ impl Shared {
             return Ok(Begun::Done(Bytes::new()));
         };
         let bytes = payload.len() as u64;
+        if RestoreStep::is_entry(&payload) {
+            let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
+            return Ok(self.decide_restore_step(position, bytes, step));
+        }
         let read = EntryBody::decode(&payload).and_then(|body| match body {
             EntryBody::Checkpoint(body) => Ok(self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?)),
             EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
@@ -161,8 +170,21 @@ impl Shared {
         let mut inner = self.lock();
         let decision = inner.identities_at_applied.decide(position.offset.0, &envelope);
         inner.push(TailEntry { position, bytes, kind: EntryKind::Enveloped(decided(envelope, &decision)) });
+        if inner.identities_at_applied.restore_phase.is_restoring() {
+            return Begun::Done(Bytes::from_static(RESTORING_RESPONSE));
+        }
         drop(inner);
         Begun::Done(postcard::to_allocvec(decision.verdicts()).expect("memory is there").into())
+    }
+
+    /// Decides whether a restore step is accepted, and adds it to the tail.
+    fn decide_restore_step(&self, position: LogPosition, bytes: u64, step: RestoreStep) -> Begun {
+        let mut inner = self.lock();
+        let is_accepted = inner.identities_at_applied.decide_restore_step(position.offset.0, &step);
+        let kind = if is_accepted { EntryKind::RestoreStep(Arc::new(step)) } else { EntryKind::Other };
+        inner.push(TailEntry { position, bytes, kind });
+        let phase = inner.identities_at_applied.restore_phase;
+        Begun::Done(postcard::to_allocvec(&phase).expect("memory is there").into())
     }
 
     /// Skips a checkpoint, or returns the merging of it as the rest of its application.
@@ -179,20 +201,27 @@ impl Shared {
             return Begun::Done(CheckpointResult::Skipped.encode());
         }
         let erasures = &inner.summary.erasures;
-        let command = inner.tail.next_command().filter(|(offset, _)| offset.0 <= checkpoint.head().through);
+        let first = inner.tail.next_command().filter(|entry| entry.position.offset.0 <= checkpoint.head().through);
+        let command = first.and_then(|entry| Some((entry.position.offset, entry.command()?)));
         let erasing = command.map(|(offset, command)| Erasing::new(offset, Arc::clone(command), &erasures.expiry));
+        let restore = inner.summary.restore;
+        let step = first.and_then(TailEntry::restore_step);
+        let restoring = step.map(|step| Restoring::new(Arc::clone(step), restore.totals));
+        let baseline = restoring.as_ref().and_then(Restoring::baseline).unwrap_or_default();
         Begun::Deferred(Box::new(Merging {
             shared: Arc::clone(self),
             position,
             generation: inner.generation,
             expiry: erasing.as_ref().and_then(Erasing::expiry).unwrap_or(&erasures.expiry).clone(),
-            revision_floor: erasures.revision_floor,
+            revision_floor: erasures.revision_floor.max(baseline.revision_floor),
             tombstones: inner.tombstones.clone(),
-            minutes_from: inner.summary.minutes_from(),
+            minutes_from: inner.summary.minutes_from().max(baseline.minutes_from),
             erasing,
+            restoring,
             merged: Merged {
                 breakdowns: checkpoint.has_breakdowns().then(BreakdownTotals::default),
-                limits: checkpoint.limits(),
+                // Later steps may bring more minutes of the hours that would expire.
+                limits: checkpoint.limits().filter(|_| !restore.phase.is_restoring()),
                 ..Merged::default()
             },
             checkpoint,
@@ -206,7 +235,7 @@ impl Shared {
         position: LogPosition,
         checkpoint: &Checkpoint,
         counts: &DeltaCounts,
-        merged: Merged,
+        mut merged: Merged,
     ) -> Result<Bytes, Error> {
         let mut recent = self.lock_recent();
         let checked = {
@@ -219,6 +248,7 @@ impl Shared {
         // Nothing has changed so far, and nothing does unless the checkpoint accounts for every event of its stretch.
         if checked.is_ok() {
             merged.erasing.iter().for_each(|erasing| erasing.remove_from(&mut recent));
+            merged.restoring.iter_mut().for_each(|restoring| restoring.add_to(&mut recent));
             merged.series.into_iter().for_each(|rows| recent.put(rows));
         }
         let mut inner = self.lock();
@@ -228,6 +258,9 @@ impl Shared {
             inner.summary.erasures.events += merged.expired_events;
             if let Some(erasing) = merged.erasing {
                 erasing.finish(&mut inner);
+            }
+            if let Some(restoring) = merged.restoring {
+                restoring.finish(&mut inner);
             }
             if let Some(change) = &merged.breakdowns {
                 inner.change_breakdowns(change, merged.limits, &mut recent);
@@ -280,7 +313,9 @@ struct Merging {
     generation: keys::Generation,
     /// The command that comes before the deltas, until it has read what it erases.
     erasing: Option<Erasing>,
-    /// This and the next two are as that command leaves them.
+    /// The restore step that comes before the deltas, until it has read its records.
+    restoring: Option<Restoring>,
+    /// This and the next two are as that command or step leaves them.
     expiry: Expiry,
     revision_floor: u64,
     tombstones: Tombstones,
@@ -327,6 +362,13 @@ impl Merging {
                 self.tombstones.0.push(Arc::new(tombstone));
             }
             self.merged.erasing = self.erasing.take();
+        }
+        if let Some(restoring) = &mut self.restoring {
+            let read = restoring.read_some(&self.shared, self.generation);
+            if read.inspect_err(|error| self.shared.report(self.generation, error))? {
+                return Ok(None);
+            }
+            self.merged.restoring = self.restoring.take();
         }
         let mut apps: Vec<(AppId, Vec<Delta>)> = Vec::new();
         let mut read = 0;
@@ -430,6 +472,8 @@ struct Merged {
     expired_events: u64,
     /// The command before them, which has read what it erases.
     erasing: Option<Erasing>,
+    /// The restore step before them, which has read its records.
+    restoring: Option<Restoring>,
 }
 
 impl Inner {
@@ -486,6 +530,12 @@ impl Inner {
                         return Err(format!("the deduplication result of entry {} has changed", entry.position));
                     }
                     self.summary.events += events.events;
+                }
+                EntryKind::RestoreStep(step) => {
+                    if !self.identities_at_consumed.decide_restore_step(entry.position.offset.0, &step) {
+                        return Err(format!("restore step {} is no longer accepted", entry.position));
+                    }
+                    self.summary.restore.phase = self.identities_at_consumed.restore_phase;
                 }
                 EntryKind::Membership(membership) => self.summary.membership = Some(membership),
                 EntryKind::Other => {}

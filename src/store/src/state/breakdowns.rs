@@ -72,6 +72,12 @@ impl BreakdownTotals {
         self.minutes_from != before
     }
 
+    /// Expires the minutes of the hours before `first`, whether there are any or not.
+    pub fn expire_before(&mut self, first: Hour) {
+        self.minutes = self.minutes.split_off(&first);
+        self.minutes_from = self.minutes_from.max(first);
+    }
+
     /// Returns the buckets that may have rollups of this hour.
     pub fn buckets(&self, hour: Hour) -> impl Iterator<Item = Bucket> + use<> {
         let day = (self.routes.rollups > 0).then_some(Bucket::Day(hour.day()));

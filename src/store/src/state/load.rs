@@ -77,6 +77,7 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
         })?;
     }
     identities.clock_ms = summary.clock_ms;
+    identities.restore_phase = summary.restore.phase;
     if identities.digest() != summary.identities_digest {
         return Err(damaged(
             id,

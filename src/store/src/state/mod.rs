@@ -28,6 +28,7 @@ pub mod load;
 pub mod quarantine;
 pub mod recent;
 pub mod recent_row;
+pub mod restore;
 pub mod summary;
 pub mod tail;
 
@@ -308,6 +309,7 @@ impl PartitionState {
         let inner = self.shared.lock();
         Some(match &inner.tail.get(offset)?.kind {
             EntryKind::Enveloped(events) => events.acceptance.clone(),
+            EntryKind::RestoreStep(_) => Acceptance::All,
             EntryKind::Membership(_) | EntryKind::Other => Acceptance::Nothing,
         })
     }
@@ -332,7 +334,7 @@ impl PartitionState {
         inner.check_tally(checkpoint, &counts).map_err(|what| self.shared.broken(what))
     }
 
-    /// Whether a command waits to be carried out.
+    /// Whether a command or a restore step waits to be carried out.
     pub fn has_commands(&self) -> bool {
         self.shared.lock().tail.has_commands()
     }

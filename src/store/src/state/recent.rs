@@ -6,7 +6,7 @@ use crate::rows::keys;
 use crate::rows::series::Series;
 use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::{AppHours, Quarantined};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 
 /// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
@@ -136,6 +136,16 @@ impl Recent {
     /// The series with `from <= key < to`, in order.
     pub fn series<'a>(&'a self, from: &[u8], to: &[u8]) -> impl Iterator<Item = &'a Series> + use<'a> {
         self.series.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).map(|(series, _)| series)
+    }
+
+    /// Returns the series of each app that has rollups by route or minute here, with the hours that contain them.
+    pub fn hours_with_breakdowns(&self) -> BTreeMap<Series, BTreeSet<Hour>> {
+        let mut apps: BTreeMap<Series, BTreeSet<Hour>> = BTreeMap::new();
+        for (series, rows) in self.series.iter().filter(|(series, _)| series.bucket().is_some()) {
+            let hours = apps.entry(Series::of_app(&series.app())).or_default();
+            hours.extend(rows.iter().map(|kept| series.hour_of(kept.hour)));
+        }
+        apps
     }
 
     /// The apps from a name on, in order, with their first and last hours here.

@@ -18,6 +18,7 @@
 //!
 //! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
 //! Version 4 has [`Erasures`] and [`BreakdownTotals`], and is written once a checkpoint had breakdowns.
+//! Version 5 has [`Erasures`], optional [`BreakdownTotals`] and [`RestoreProgress`], and is written once a restore has begun.
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
 use super::breakdowns::BreakdownTotals;
@@ -25,7 +26,7 @@ use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
 use hourmark_model::format::codec::{Reader, put_bytes, put_varint};
-use hourmark_model::format::{Consumed, Error, Tally, codec};
+use hourmark_model::format::{Consumed, Error, RecordTotals, RestorePhase, Tally, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -34,6 +35,7 @@ const LAYOUT: &str = "partition state";
 const VERSION: u8 = 2;
 const VERSION_WITH_ERASURES: u8 = 3;
 const VERSION_WITH_BREAKDOWNS: u8 = 4;
+const VERSION_WITH_RESTORE: u8 = 5;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -66,6 +68,17 @@ pub struct StateSummary {
     pub erasures: Erasures,
     /// The rollups by route and minute; `None` as long as released versions can read the state.
     pub breakdowns: Option<BreakdownTotals>,
+    /// What restore steps have done.
+    pub restore: RestoreProgress,
+}
+
+/// What restore steps have done to a partition's state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreProgress {
+    /// The phase.
+    pub phase: RestorePhase,
+    /// The rollups that they have added.
+    pub totals: RecordTotals,
 }
 
 /// What commands have done to a partition's state.
@@ -143,7 +156,9 @@ impl StateSummary {
     /// Writes it.
     pub fn encode(&self) -> Vec<u8> {
         let has_erasures = self.erasures != Erasures::default();
+        let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
+            _ if has_restore => VERSION_WITH_RESTORE,
             Some(_) => VERSION_WITH_BREAKDOWNS,
             None if has_erasures => VERSION_WITH_ERASURES,
             None => VERSION,
@@ -174,7 +189,9 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
-        if let Some(breakdowns) = &self.breakdowns {
+        if has_restore {
+            out = postcard::to_extend(&(&self.erasures, &self.breakdowns, self.restore), out).expect("memory is there");
+        } else if let Some(breakdowns) = &self.breakdowns {
             out = postcard::to_extend(&(&self.erasures, breakdowns), out).expect("memory is there");
         } else if has_erasures {
             out = postcard::to_extend(&self.erasures, out).expect("memory is there");
@@ -184,13 +201,18 @@ impl StateSummary {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        let Some(&version @ (VERSION_WITH_ERASURES | VERSION_WITH_BREAKDOWNS)) = bytes.first() else {
+        let Some(&version @ (VERSION_WITH_ERASURES | VERSION_WITH_BREAKDOWNS | VERSION_WITH_RESTORE)) = bytes.first()
+        else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
         };
         let mut reader = codec::open(LAYOUT, version, bytes)?;
         let summary = StateSummary::take(&mut reader)?;
         if version == VERSION_WITH_ERASURES {
             return Ok(StateSummary { erasures: reader.last_value()?, ..summary });
+        }
+        if version == VERSION_WITH_RESTORE {
+            let (erasures, breakdowns, restore) = reader.last_value()?;
+            return Ok(StateSummary { erasures, breakdowns, restore, ..summary });
         }
         let (erasures, breakdowns) = reader.last_value()?;
         Ok(StateSummary { erasures, breakdowns: Some(breakdowns), ..summary })
@@ -234,6 +256,7 @@ impl StateSummary {
             identities_digest: reader.u64()?,
             erasures: Erasures::default(),
             breakdowns: None,
+            restore: RestoreProgress::default(),
         })
     }
 }
@@ -257,7 +280,7 @@ mod tests {
     use crate::rows::series::Bucket;
     use crate::state::recent_row::rollup_hash;
     use hourmark_model::domain::{Outcome, ResponseTime, Rollup, SketchConfig};
-    use hourmark_model::format::{StoredRollup, golden};
+    use hourmark_model::format::{RestoreId, StoredRollup, golden};
     use proptest::prelude::*;
 
     fn summary() -> StateSummary {
@@ -275,7 +298,17 @@ mod tests {
             identities_digest: 7,
             erasures: Erasures::default(),
             breakdowns: None,
+            restore: RestoreProgress::default(),
         }
+    }
+
+    #[test]
+    fn layout_with_a_restore_never_changes() {
+        let phase = RestorePhase::Restoring { id: RestoreId(300), next: 9 };
+        let restore = RestoreProgress { phase, totals: RecordTotals { rollups: 12, events: 900 } };
+        let summary = StateSummary { restore, breakdowns: Some(BreakdownTotals::default()), ..summary() };
+        golden::check("partition-state-v5", &summary.encode());
+        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::dedup::Decision;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
-use hourmark_model::format::{Checkpoint, Command, Envelope, EventsEntry, Tally};
+use hourmark_model::format::{Checkpoint, Command, Envelope, EventsEntry, RestoreStep, Tally};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -18,7 +18,9 @@ pub enum EntryKind {
     Enveloped(Enveloped),
     /// A change of the partition's replicas.
     Membership(Bytes),
-    /// Anything else: a checkpoint, a blank entry, or one that cannot be read.
+    /// An accepted restore step. Like a command, it is carried out by the checkpoint that passes it.
+    RestoreStep(Arc<RestoreStep>),
+    /// Anything else: a checkpoint, a rejected restore step, a blank entry, or one that cannot be read.
     Other,
 }
 
@@ -84,7 +86,7 @@ impl Tail {
         if let EntryKind::Enveloped(events) = &entry.kind {
             self.events += events.events;
         }
-        self.commands += usize::from(entry.command().is_some());
+        self.commands += usize::from(entry.is_command());
         self.entries.push_back(entry);
     }
 
@@ -99,7 +101,7 @@ impl Tail {
         let count = self.entries.partition_point(|entry| entry.position.offset <= through);
         let taken: Vec<_> = self.entries.drain(..count).collect();
         self.events -= taken.iter().map(TailEntry::events).sum::<u64>();
-        self.commands -= taken.iter().filter_map(TailEntry::command).count();
+        self.commands -= taken.iter().filter(|entry| entry.is_command()).count();
         taken
     }
 
@@ -121,15 +123,14 @@ impl Tail {
         })
     }
 
-    /// Whether any command waits to be carried out.
+    /// Whether any command or restore step waits to be carried out.
     pub fn has_commands(&self) -> bool {
         self.commands > 0
     }
 
-    /// The command that the next checkpoint carries out if it reaches that far: one that no events stand before.
-    pub fn next_command(&self) -> Option<(Offset, &Arc<Command>)> {
-        let mut before_events = self.entries.iter().take_while(|entry| entry.events() == 0);
-        before_events.find_map(|entry| Some((entry.position.offset, entry.command()?)))
+    /// The command or restore step that the next checkpoint carries out if it reaches that far: one that no events stand before.
+    pub fn next_command(&self) -> Option<&TailEntry> {
+        self.entries.iter().take_while(|entry| entry.events() == 0).find(|entry| entry.is_command())
     }
 
     /// Counts the events of the checkpoint's stretch. This must be the checkpoint's own tally. An error if it sets entries aside
@@ -140,7 +141,9 @@ impl Tail {
         let mut tally = Tally::default();
         let mut seen = 0;
         for entry in self.entries.iter().take_while(|entry| entry.position.offset.0 <= checkpoint.through) {
-            if entry.command().is_some() && self.next_command().is_none_or(|(next, _)| next != entry.position.offset) {
+            if entry.is_command()
+                && self.next_command().is_none_or(|next| next.position.offset != entry.position.offset)
+            {
                 return Err(format!("command {} is not the first entry in the checkpoint's range", entry.position));
             }
             if let Some(events) = quarantined.get(&entry.position.offset.0) {
@@ -162,7 +165,20 @@ impl Tail {
 }
 
 impl TailEntry {
-    fn command(&self) -> Option<&Arc<Command>> {
+    fn is_command(&self) -> bool {
+        self.command().is_some() || self.restore_step().is_some()
+    }
+
+    /// Returns its restore step, if that was accepted.
+    pub fn restore_step(&self) -> Option<&Arc<RestoreStep>> {
+        match &self.kind {
+            EntryKind::RestoreStep(step) => Some(step),
+            _ => None,
+        }
+    }
+
+    /// Returns its command, unless that is a repeat.
+    pub fn command(&self) -> Option<&Arc<Command>> {
         match &self.kind {
             EntryKind::Enveloped(enveloped) => enveloped.command.as_ref(),
             _ => None,

@@ -189,9 +189,12 @@ impl Log {
         }
     }
 
+    pub fn response(&self, offset: Offset) -> &[u8] {
+        self.answers[usize::try_from(offset.0).unwrap()].as_deref().unwrap()
+    }
+
     pub fn verdicts(&self, offset: Offset) -> DedupResults {
-        let answer = self.answers[usize::try_from(offset.0).unwrap()].as_ref().unwrap();
-        postcard::from_bytes(answer).unwrap()
+        postcard::from_bytes(self.response(offset)).unwrap()
     }
 
     pub fn checkpoint_answer(&self, offset: Offset) -> CheckpointResult {

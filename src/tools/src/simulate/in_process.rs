@@ -1,8 +1,8 @@
 //! Runs a plan in this process.
 
 use super::arguments::Arguments;
-use super::node;
 use super::watchdog::Watchdog;
+use super::{node, procedures};
 use hourmark_cli::failure::{Exit, Failure, Outcome};
 use hourmark_cli::output;
 use hourmark_cli::output::Format;
@@ -22,7 +22,8 @@ pub fn run(arguments: &Arguments, plan: &Plan) -> Outcome {
     let watching = Recording { is_verbose: arguments.verbose, keeps_timeline: arguments.html.is_some(), sink };
     // A verbose run may wait for a pager that reads its output.
     let watchdog = (!arguments.verbose).then(Watchdog::start).transpose()?;
-    let (report, marks) = simulation::run(plan, &(Rc::new(node::start) as simulation::StartNode), watching);
+    let start: simulation::StartNode = Rc::new(node::start);
+    let (report, marks) = simulation::run(plan, &start, procedures::runner(), watching);
     drop(watchdog);
     if let Some(path) = &arguments.html {
         write(path, &simulation::page(plan, &report, &marks))?;

@@ -9,6 +9,7 @@ mod child_process;
 mod determinism;
 mod in_process;
 mod node;
+mod procedures;
 mod seeds;
 mod shrink;
 mod watchdog;

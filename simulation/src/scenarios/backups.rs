@@ -1,0 +1,27 @@
+//! Backups and restores.
+
+use super::draw::{leader, random};
+use crate::schedule::{Backup, Fault, Load, Origin, Plan, swarm};
+use rand::RngExt;
+
+pub(super) fn backup_and_restore(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("backup-and-restore", seed, 12_000);
+    plan.partitions = 3;
+    plan.load = Load {
+        producers: 5,
+        deduplicates: true,
+        exporters: 1,
+        source: seed.is_multiple_of(2),
+        readers: 0,
+        apps: 6,
+        ..Load::default()
+    };
+    // Slow disks keep requests between their partitions for longer, so that a backup has only a part of some.
+    plan.world.disk_ms = (10, 80);
+    let from = [Origin::OneDisk, Origin::Cluster, Origin::AllDisks][(seed % 3) as usize];
+    plan.backup = Some(Backup { from, before_end_ms: 3000, ..swarm::backup(&mut random, 3, 5) });
+    // The backups begin at 4500 and 9000 ms.
+    plan.at(random.random_range(4500..5000), Fault::Kill { who: leader(&mut random), down_ms: 1000 })
+        .at(random.random_range(9000..10_000), Fault::PowerCut { who: leader(&mut random), down_ms: 1000 })
+}

@@ -1,0 +1,268 @@
+//! Writes a backup: reads the export of each partition, uploads the chunks that the target lacks, and then writes the manifest.
+
+use crate::buffers::{Buffers, Place};
+use crate::chunk::{Chunk, ChunkReference};
+use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, Page, Source};
+use crate::error::Error;
+use crate::hash::Sha256;
+use crate::lock::{Lock, Purpose};
+use crate::manifest::Manifest;
+use crate::name;
+use crate::run::{Context, Progress, Stage, TRANSFERS_MAX, backoff};
+use crate::target::CHUNKS;
+use bytes::Bytes;
+use cluster_base::environment::lock;
+use futures::channel::mpsc::{self, Sender};
+use futures::future::try_join;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
+use hourmark_model::format::{PartitionHead, Record, RecordTotals};
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+/// The most exports of one partition. A damaged replica loses every export, and must not keep a backup running forever.
+const EXPORTS_MAX: usize = 8;
+
+/// How often a waiting export is kept open. The node's limit allows one of these requests to fail.
+const KEEP_OPEN_INTERVAL: Duration = Duration::from_secs(EXPORT_IDLE_MAX.as_secs() / 3);
+
+/// How often the locks are listed while another process prunes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A backup that was written.
+#[derive(Debug, Clone)]
+pub struct Written {
+    /// Its manifest.
+    pub manifest: Manifest,
+    /// The chunks that the target did not have.
+    pub chunks_written: u64,
+    /// The size of their files and of the manifest.
+    pub bytes_written: u64,
+    /// Why the cluster was not told about the backup, so that its metric is out of date.
+    pub unreported: Option<ClusterError>,
+}
+
+/// Writes a backup of everything that `source` has acknowledged before the call. After an error, the next backup reuses the chunks.
+pub async fn back_up(context: &Context, source: &dyn Source) -> Result<Written, Error> {
+    let lock = Lock::new(context, Purpose::Backup);
+    let written = lock.hold(write(context, source, &lock)).await?;
+    let began_ms = written.manifest.began_ms;
+    let unreported = context.call(|| source.complete(began_ms)).await.err();
+    Ok(Written { unreported, ..written })
+}
+
+async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Result<Written, Error> {
+    while is_pruned(lock).await? {
+        (context.report)(Progress { stage: Stage::Waiting, bytes: 0, bytes_total: None });
+        sleep(POLL_INTERVAL).await;
+    }
+    let began_ms = context.clock.now_ms();
+    let backups = name::list_backups(context).await?;
+    let name = name::generate(context, backups.first().map(|newest| newest.name.as_str()));
+    let stored = list_chunks(context).await?;
+    let transfer = Transfer {
+        context,
+        source,
+        lock,
+        turn: Semaphore::new(1),
+        stored: Mutex::new(stored),
+        bytes_read: AtomicU64::new(0),
+        chunks_written: AtomicU64::new(0),
+        bytes_written: AtomicU64::new(0),
+    };
+    let copies = transfer.copy_all().await?;
+    let metadata = context.call(|| source.metadata()).await?;
+    let (partitions, totals, chunks) = combine(copies);
+    let manifest = Manifest { name, began_ms, metadata, partitions, totals, chunks };
+    let manifest_bytes = commit(context, lock, &manifest).await?;
+    Ok(Written {
+        manifest,
+        chunks_written: transfer.chunks_written.into_inner(),
+        bytes_written: transfer.bytes_written.into_inner() + manifest_bytes,
+        unreported: None,
+    })
+}
+
+async fn is_pruned(lock: &Lock<'_>) -> Result<bool, Error> {
+    lock.check()?;
+    Ok(lock.others().await?.iter().any(|other| other.is_held_for(Purpose::Prune)))
+}
+
+async fn list_chunks(context: &Context) -> Result<BTreeSet<Sha256>, Error> {
+    Ok(context.list(CHUNKS).await?.iter().filter_map(|file| Sha256::parse(&file.name)).collect())
+}
+
+/// Interleaves the chunks of the partitions, so that a restore keeps all partitions busy and appends the hours in order.
+fn combine(mut copies: Vec<PartitionCopy>) -> (Vec<PartitionHead>, RecordTotals, Vec<ChunkReference>) {
+    copies.sort_by_key(|copy| copy.head.partition);
+    let mut heads = Vec::new();
+    let mut totals = RecordTotals::default();
+    let mut chunks = Vec::new();
+    for copy in copies {
+        heads.push(copy.head);
+        totals += copy.totals;
+        chunks.extend(copy.chunks);
+    }
+    chunks.sort_by_key(|(place, _)| *place);
+    (heads, totals, chunks.into_iter().map(|(_, reference)| reference).collect())
+}
+
+/// Writes the manifest if all its chunks exist, and returns its size.
+async fn commit(context: &Context, lock: &Lock<'_>, manifest: &Manifest) -> Result<u64, Error> {
+    let stored = list_chunks(context).await?;
+    if let Some(missing) = manifest.chunks.iter().find(|chunk| !stored.contains(&chunk.sha256)) {
+        let path = missing.path();
+        return Err(Error::Unusable(format!("{path} was deleted during the backup; run the command again")));
+    }
+    let path = name::manifest_path(&manifest.name);
+    let file = manifest.encode();
+    let bytes = file.len() as u64;
+    lock.check()?;
+    context.put(&path, file).await?;
+    // If the write took so long that the lock expired, chunks may have been pruned before it.
+    if let Err(expired) = lock.check() {
+        context.delete(&path).await?;
+        return Err(expired);
+    }
+    Ok(bytes)
+}
+
+/// What the readers of the partitions and the uploads share.
+struct Transfer<'a> {
+    context: &'a Context,
+    source: &'a dyn Source,
+    lock: &'a Lock<'a>,
+    /// One partition is read and compressed at a time, so that a backup takes about one core from the cluster's writes.
+    turn: Semaphore,
+    /// The chunks that the target has, or that are being uploaded.
+    stored: Mutex<BTreeSet<Sha256>>,
+    bytes_read: AtomicU64,
+    chunks_written: AtomicU64,
+    bytes_written: AtomicU64,
+}
+
+/// The path and the content of a chunk's file.
+type Upload = (String, Bytes);
+
+/// One complete export.
+struct PartitionCopy {
+    head: PartitionHead,
+    totals: RecordTotals,
+    chunks: Vec<(Place, ChunkReference)>,
+}
+
+impl Transfer<'_> {
+    /// Returns once the target has the chunks of all partitions.
+    async fn copy_all(&self) -> Result<Vec<PartitionCopy>, Error> {
+        let exports = self.context.call(|| self.source.open(None)).await?;
+        let (uploads, queue) = mpsc::channel::<Upload>(TRANSFERS_MAX);
+        let copies = FuturesUnordered::new();
+        for export in exports {
+            copies.push(self.copy(export, uploads.clone()));
+        }
+        drop(uploads);
+        let uploaded = queue.map(Ok::<Upload, Error>).try_for_each_concurrent(TRANSFERS_MAX, |file| self.upload(file));
+        let (copies, ()) = try_join(copies.try_collect::<Vec<_>>().boxed(), uploaded.boxed()).await?;
+        Ok(copies)
+    }
+
+    /// Reads a partition when it is its turn. Starts again if the export is lost.
+    async fn copy(&self, mut export: Export, mut uploads: Sender<Upload>) -> Result<PartitionCopy, Error> {
+        let _turn = self.keep_open(export, 0, self.turn.acquire()).await.expect("the semaphore is never closed");
+        let partition = export.partition;
+        let mut backoff = backoff();
+        for _ in 1..EXPORTS_MAX {
+            match self.read(export, &mut uploads).await {
+                Err(ClusterError::ExportLost(_)) => {}
+                result => return Ok(result?),
+            }
+            sleep(backoff.next_wait()).await;
+            let opened = self.context.call(|| self.source.open(Some(partition))).await?;
+            export = opened.first().copied().ok_or_else(unexpected)?;
+        }
+        Ok(self.read(export, &mut uploads).await?)
+    }
+
+    async fn read(&self, export: Export, uploads: &mut Sender<Upload>) -> Result<PartitionCopy, ClusterError> {
+        let Page::Head(head) = self.page(export, 0).await? else { return Err(unexpected()) };
+        let mut buffers = Buffers::default();
+        let mut chunks = Vec::new();
+        let mut number = 0;
+        loop {
+            number += 1;
+            match self.page(export, number).await? {
+                Page::Head(_) => return Err(unexpected()),
+                Page::Records(records) => {
+                    self.report(&records);
+                    chunks.extend(self.keep_open(export, number, self.store(buffers.add(records), uploads)).await);
+                }
+                Page::End(totals) => {
+                    chunks.extend(self.store(buffers.end_all(), uploads).await);
+                    return Ok(PartitionCopy { head, totals, chunks });
+                }
+            }
+        }
+    }
+
+    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+        self.context.call(|| self.source.page(export, number)).await
+    }
+
+    /// Repeats the request for the current page until `work` ends. If the export is lost, the next page says so.
+    async fn keep_open<T>(&self, export: Export, number: u64, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        loop {
+            if let Ok(output) = timeout(KEEP_OPEN_INTERVAL, &mut work).await {
+                return output;
+            }
+            let _ = timeout(KEEP_OPEN_INTERVAL, self.source.page(export, number)).await;
+        }
+    }
+
+    /// Encodes chunks, and queues those that the target lacks.
+    async fn store(
+        &self,
+        ended: Vec<(Place, Vec<Record>)>,
+        uploads: &mut Sender<Upload>,
+    ) -> Vec<(Place, ChunkReference)> {
+        let mut references = Vec::new();
+        for (place, records) in ended {
+            let chunk = self.context.tasks.blocking(move || Chunk::new(&records)).await;
+            references.push((place, chunk.reference));
+            let is_new = lock(&self.stored).insert(chunk.reference.sha256);
+            if is_new {
+                let upload = self.context.tasks.blocking(move || (chunk.reference.path(), chunk.compress())).await;
+                // The queue closes only when an upload fails, which ends the backup.
+                let _ = uploads.send(upload).await;
+            }
+        }
+        references
+    }
+
+    async fn upload(&self, (path, file): Upload) -> Result<(), Error> {
+        self.lock.check()?;
+        let bytes = file.len() as u64;
+        self.context.put(&path, file).await?;
+        self.chunks_written.fetch_add(1, Ordering::Relaxed);
+        self.bytes_written.fetch_add(bytes, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn report(&self, records: &[Record]) {
+        let added = records.iter().map(Record::bytes).sum::<usize>() as u64;
+        let bytes = self.bytes_read.fetch_add(added, Ordering::Relaxed) + added;
+        (self.context.report)(Progress { stage: Stage::Copying, bytes, bytes_total: None });
+    }
+}
+
+fn unexpected() -> ClusterError {
+    ClusterError::Rejected(
+        "the cluster sent an unexpected response; use the same version of Hourmark for the command and the cluster"
+            .to_owned(),
+    )
+}

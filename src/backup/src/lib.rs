@@ -1,0 +1,40 @@
+//! Backups: their format, and the procedures that write, verify, prune and restore them.
+//!
+//! ```text
+//!   Source ── pages of records ──▶ chunks, by period ──▶ Target ──▶ steps, by partition ──▶ Destination
+//! ```
+//!
+//! The command line runs the procedures, so nodes have no credentials for the storage. This crate does no I/O of its own, so the
+//! simulator runs the same code.
+//!
+//! Invariants:
+//! - A backup exists once its manifest does, and a manifest is written after all its chunks.
+//! - The name of a chunk is the hash of its content, and a manifest contains its own checksum.
+//! - Only files with names that this crate generates are ever deleted.
+
+mod backup;
+mod buffers;
+pub mod chunk;
+pub mod cluster;
+mod error;
+mod hash;
+mod lock;
+pub mod manifest;
+mod name;
+pub mod protocol;
+mod prune;
+mod restore;
+mod run;
+pub mod target;
+mod verify;
+
+pub use backup::{Written, back_up};
+pub use error::Error;
+pub use hash::Sha256;
+pub use prune::{Pruned, prune};
+pub use restore::restore;
+pub use run::{Context, Progress, Stage};
+pub use verify::{choose, verify};
+
+#[cfg(test)]
+mod tests;

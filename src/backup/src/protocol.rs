@@ -1,0 +1,89 @@
+//! The HTTP routes of [`Source`] and [`Destination`], and the client that implements both traits with them.
+//!
+//! Each route is a `POST`. Its request is the arguments of the method and its response the result, both as a sealed layout (version 1,
+//! CRC32C) in postcard. An error is a problem document with status 503, 410 or 409, in the order of [`ClusterError`]'s variants.
+
+use crate::cluster::{ClusterError, Destination, Export, Metadata, Page, PartitionStatus, Plan, Source};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_model::format::{RestorePhase, RestoreStep, codec};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The route of [`Source::open`].
+pub const OPEN: &str = "/v1/backup/exports";
+/// The route of [`Source::page`].
+pub const PAGE: &str = "/v1/backup/pages";
+/// The route of [`Source::metadata`].
+pub const METADATA: &str = "/v1/backup/metadata";
+/// The route of [`Source::complete`].
+pub const COMPLETE: &str = "/v1/backup/complete";
+/// The route of [`Destination::begin`].
+pub const BEGIN: &str = "/v1/restore/begin";
+/// The route of [`Destination::add`].
+pub const ADD: &str = "/v1/restore/records";
+/// The route of [`Destination::finish`].
+pub const FINISH: &str = "/v1/restore/finish";
+
+/// The content type of requests and responses.
+pub const MEDIA_TYPE: &str = "application/octet-stream";
+
+const LAYOUT: &str = "backup message";
+const VERSION: u8 = 1;
+
+/// Sends requests to the nodes of one cluster.
+#[async_trait]
+pub trait Http: Send + Sync {
+    /// Posts a body to any node, and returns the body of a successful response. No response is [`ClusterError::Unavailable`].
+    async fn post(&self, path: &'static str, body: Bytes) -> Result<Bytes, ClusterError>;
+}
+
+/// A cluster that is reached over HTTP.
+pub struct Remote(pub Box<dyn Http>);
+
+/// Writes a request or a response.
+pub fn encode(message: &impl Serialize) -> Bytes {
+    codec::seal_value(VERSION, message)
+}
+
+/// Reads a request or a response.
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ClusterError> {
+    codec::open(LAYOUT, VERSION, body).and_then(codec::Reader::last_value).map_err(|error| {
+        ClusterError::Rejected(format!("{error}; use the same version of Hourmark for the command and the cluster"))
+    })
+}
+
+#[async_trait]
+impl Source for Remote {
+    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        decode(&self.0.post(OPEN, encode(&partition)).await?)
+    }
+
+    async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {
+        decode(&self.0.post(PAGE, encode(&(export, number))).await?)
+    }
+
+    async fn metadata(&self) -> Result<Metadata, ClusterError> {
+        decode(&self.0.post(METADATA, encode(&())).await?)
+    }
+
+    async fn complete(&self, began_ms: u64) -> Result<(), ClusterError> {
+        decode(&self.0.post(COMPLETE, encode(&began_ms)).await?)
+    }
+}
+
+#[async_trait]
+impl Destination for Remote {
+    async fn begin(&self, plan: &Plan) -> Result<Vec<PartitionStatus>, ClusterError> {
+        decode(&self.0.post(BEGIN, encode(plan)).await?)
+    }
+
+    async fn add(&self, partition: PartitionId, step: RestoreStep) -> Result<RestorePhase, ClusterError> {
+        decode(&self.0.post(ADD, encode(&(partition, step))).await?)
+    }
+
+    async fn finish(&self, plan: &Plan) -> Result<(), ClusterError> {
+        decode(&self.0.post(FINISH, encode(plan)).await?)
+    }
+}

@@ -1,0 +1,114 @@
+//! A target in S3-compatible, Google or Azure object storage.
+
+use super::credentials::Settings;
+use super::location::Provider;
+use async_trait::async_trait;
+use bytes::Bytes;
+use hourmark_backup::target::{Listed, Target};
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::path::Path;
+use object_store::{ClientOptions, Error, ObjectMeta, ObjectStore, ObjectStoreExt as _, RetryConfig};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+/// The objects of a bucket that have a prefix.
+pub struct Bucket {
+    store: Box<dyn ObjectStore>,
+    prefix: String,
+}
+
+impl Bucket {
+    /// Makes no request. `prefix` is empty, or ends with a slash.
+    pub fn new(provider: Provider, name: &str, prefix: String, settings: Settings) -> Result<Bucket, Error> {
+        // The library's HTTP client panics without a default. The call fails only if there is one already.
+        let _ = Arc::unwrap_or_clone(cluster::tls::provider()).install_default();
+        let is_plain = settings.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"));
+        // Loading the system's CAs fails in a container that has none. Without TLS, only the exchange of a token needs them.
+        let needs_no_ca = is_plain && !settings.keys().any(|setting| setting.ends_with("token_file"));
+        let options = ClientOptions::new().with_allow_http(is_plain).with_no_system_certificates(needs_no_ca);
+        // The procedures retry, for as long as the user has chosen.
+        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        let store: Box<dyn ObjectStore> = match provider {
+            Provider::S3 => {
+                // Not every compatible server has bulk deletion.
+                let mut builder = AmazonS3Builder::new().with_bucket_name(name).with_disable_bulk_delete(true);
+                for (setting, value) in settings {
+                    builder = builder.with_config(setting.parse()?, value);
+                }
+                Box::new(builder.with_client_options(options).with_retry(retry).build()?)
+            }
+            Provider::Google => {
+                let mut builder = GoogleCloudStorageBuilder::new().with_bucket_name(name);
+                for (setting, value) in settings {
+                    builder = builder.with_config(setting.parse()?, value);
+                }
+                Box::new(builder.with_client_options(options).with_retry(retry).build()?)
+            }
+            Provider::Azure => {
+                let mut builder = MicrosoftAzureBuilder::new().with_container_name(name);
+                for (setting, value) in settings {
+                    builder = builder.with_config(setting.parse()?, value);
+                }
+                Box::new(builder.with_client_options(options).with_retry(retry).build()?)
+            }
+        };
+        Ok(Bucket { store, prefix })
+    }
+
+    fn locate(&self, path: &str) -> io::Result<Path> {
+        Path::parse(format!("{}{path}", self.prefix)).map_err(io::Error::other)
+    }
+}
+
+#[async_trait]
+impl Target for Bucket {
+    async fn put(&self, path: &str, content: Bytes) -> io::Result<()> {
+        let path = self.locate(path)?;
+        self.store.put(&path, content.into()).await.map_err(convert)?;
+        Ok(())
+    }
+
+    async fn get(&self, path: &str) -> io::Result<Option<Bytes>> {
+        let path = self.locate(path)?;
+        match self.store.get(&path).await {
+            Ok(object) => object.bytes().await.map(Some).map_err(convert),
+            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(convert(error)),
+        }
+    }
+
+    async fn list(&self, directory: &str) -> io::Result<Vec<Listed>> {
+        let directory = self.locate(directory)?;
+        let listing = self.store.list_with_delimiter(Some(&directory)).await.map_err(convert)?;
+        Ok(listing.objects.iter().filter_map(listed).collect())
+    }
+
+    async fn delete(&self, path: &str) -> io::Result<()> {
+        let path = self.locate(path)?;
+        match self.store.delete(&path).await {
+            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(convert(error)),
+        }
+    }
+}
+
+fn listed(object: &ObjectMeta) -> Option<Listed> {
+    let modified_ms = u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
+    Some(Listed { name: object.location.filename()?.to_owned(), modified_ms })
+}
+
+/// The kind decides whether the call is retried.
+fn convert(error: Error) -> io::Error {
+    // The library reports a failed listing, and a wrong region, as a generic error whose status is only in the text.
+    let text = error.to_string();
+    let kind = match error {
+        Error::NotFound { .. } => ErrorKind::NotFound,
+        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => ErrorKind::PermissionDenied,
+        _ if text.contains("status code: 401") || text.contains("status code: 403") => ErrorKind::PermissionDenied,
+        _ if text.contains("status code: 404") || text.contains("redirect without LOCATION") => ErrorKind::NotFound,
+        _ => ErrorKind::Other,
+    };
+    io::Error::new(kind, error)
+}

@@ -1,0 +1,316 @@
+//! Turns remembered requests into the records of a backup, and decides on the restore steps that merge them again. Pure.
+//!
+//! A producer's new home partition gets the windows of all original partitions. It remembers each request with the [`Coverage`] of those
+//! that had it. What one of them has forgotten is forgotten in the result, because that partition may have counted it.
+
+use super::kafka::MARKER;
+use super::sequence_windows::{Owner, SequenceWindow, SequenceWindows};
+use super::{Identities, ProducerSlot, bodies};
+use hourmark_model::domain::{Coverage, KafkaSequence, ProducerId};
+use hourmark_model::format::{
+    RECORD_REQUESTS_MAX, Record, RememberedRequest, RequestsRecord, RestoreAction, RestoreStep, SourceId, TopicOffsets,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+type Window = SequenceWindow<ProducerSlot>;
+
+/// A copy of a Kafka producer's window.
+struct KafkaWindow {
+    floor: u64,
+    seen_hour: u32,
+    slots: BTreeMap<u64, ProducerSlot>,
+}
+
+/// Returns the records of a window in the table of producers. `hour`: that of the log's clock. `own`: the coverage of this partition.
+pub fn requests_records(owner: &[u8], window: &Window, hour: u32, own: Coverage) -> Vec<Record> {
+    let producer = match bodies::is_generation(owner) {
+        true => bodies::is_recent(window.seen_hour(), hour).then(ProducerId::of_bodies),
+        false => str::from_utf8(owner).ok().and_then(ProducerId::new).filter(|producer| !producer.is_of_source()),
+    };
+    let Some(producer) = producer else { return Vec::new() };
+    // The offset of a Kafka marker reads as a coverage, so markers pass through unchanged.
+    let requests = window.slots().map(|(sequence, slot)| RememberedRequest {
+        sequence,
+        body_hash: slot.body_hash,
+        limits: slot.limits,
+        coverage: Coverage::from_offset(slot.offset).unwrap_or(own),
+    });
+    let requests: Vec<RememberedRequest> = requests.collect();
+    let record = |requests: &[RememberedRequest]| {
+        let (floor, seen_hour) = (window.floor(), window.seen_hour());
+        Record::Requests(RequestsRecord { producer: producer.clone(), floor, seen_hour, requests: requests.to_vec() })
+    };
+    if requests.is_empty() { vec![record(&[])] } else { requests.chunks(RECORD_REQUESTS_MAX).map(record).collect() }
+}
+
+/// Returns the stored offsets of all sources.
+pub fn source_offsets(producers: &BTreeMap<Owner, Arc<Window>>) -> BTreeMap<SourceId, TopicOffsets> {
+    let mut sources: BTreeMap<SourceId, TopicOffsets> = BTreeMap::new();
+    for (owner, window) in producers {
+        if let Some((source, topic_partition)) = str::from_utf8(owner).ok().and_then(SourceId::of_producer) {
+            sources.entry(source).or_default().insert(topic_partition, window.floor());
+        }
+    }
+    sources
+}
+
+impl Identities {
+    /// Returns whether no events or commands were ever decided on.
+    pub fn is_unused(&self) -> bool {
+        self.clock_ms == 0
+    }
+
+    /// Decides on the restore step at `offset`, and returns whether it is accepted. The limits of the table do not apply to it.
+    pub fn decide_restore_step(&mut self, offset: u64, step: &RestoreStep) -> bool {
+        let Some(phase) = self.restore_phase.after(step, self.is_unused()) else { return false };
+        self.restore_phase = phase;
+        match &step.action {
+            RestoreAction::Add { records, .. } => {
+                for record in records {
+                    match record {
+                        Record::Requests(record) if record.producer.is_of_kafka() => {
+                            merge_kafka(&mut self.producers, record, offset);
+                        }
+                        Record::Requests(record) if !record.producer.is_of_source() => {
+                            merge(&mut self.producers, record, offset);
+                        }
+                        Record::Requests(_) | Record::Rollups(_) => {}
+                    }
+                }
+            }
+            RestoreAction::Finish { baseline, .. } => self.clock_ms = self.clock_ms.max(baseline.clock_ms),
+            RestoreAction::Begin | RestoreAction::Cancel => {}
+        }
+        true
+    }
+}
+
+fn merge(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecord, offset: u64) {
+    // Generations are named for offsets of this log, so all restored bodies share the oldest name.
+    let (owner, floor) = match record.producer.is_of_bodies() {
+        true => (bodies::generation_name(0), 0),
+        false => (Owner::from(record.producer.as_str().as_bytes()), record.floor),
+    };
+    if table.window(&owner).is_none() {
+        table.admit(&owner, record.seen_hour);
+    }
+    table.see(&owner, record.seen_hour);
+    table.raise_floor(&owner, floor, offset);
+    for request in &record.requests {
+        let window = table.window(&owner).expect("the owner was admitted");
+        if request.sequence < window.floor() {
+            continue;
+        }
+        let mut slot = slot_of(request);
+        if let Some(known) = window.get(request.sequence) {
+            slot = union(known, &slot);
+            table.remove(&owner, request.sequence, offset);
+        }
+        table.insert(&owner, request.sequence, slot, offset);
+    }
+}
+
+/// Replaces a Kafka producer's window by its union with a record, which has the whole window of another partition.
+fn merge_kafka(table: &mut SequenceWindows<ProducerSlot>, record: &RequestsRecord, offset: u64) {
+    let owner = record.producer.as_str().as_bytes();
+    let slots = record.requests.iter().map(|request| (request.sequence, slot_of(request))).collect();
+    let mut merged = KafkaWindow { floor: record.floor, seen_hour: record.seen_hour, slots };
+    if let Some(window) = table.window(owner) {
+        let slots = window.slots().map(|(position, slot)| (position, slot.clone())).collect();
+        merged = KafkaWindow { floor: window.floor(), seen_hour: window.seen_hour(), slots }.union(merged);
+        table.evict(owner);
+    }
+    merged.trim();
+    table.admit(owner, merged.seen_hour);
+    table.raise_floor(owner, merged.floor, offset);
+    for (position, slot) in merged.slots {
+        table.insert(owner, position, slot, offset);
+    }
+}
+
+fn slot_of(request: &RememberedRequest) -> ProducerSlot {
+    ProducerSlot { body_hash: request.body_hash, offset: request.coverage.to_offset(), limits: request.limits }
+}
+
+/// Adds the coverage of `other` to that of `known`, unless they are requests with different bodies.
+fn union(known: &ProducerSlot, other: &ProducerSlot) -> ProducerSlot {
+    match (Coverage::from_offset(known.offset), Coverage::from_offset(other.offset)) {
+        (Some(ours), Some(theirs)) if known.body_hash == other.body_hash => {
+            ProducerSlot { offset: ours.union(theirs).to_offset(), ..*known }
+        }
+        _ => known.clone(),
+    }
+}
+
+impl KafkaWindow {
+    fn union(mut self, mut other: KafkaWindow) -> KafkaWindow {
+        self.align(&mut other);
+        let mut slots = self.slots.clone();
+        for (position, slot) in &other.slots {
+            let known = slots.entry(*position).or_insert_with(|| slot.clone());
+            *known = union(known, slot);
+        }
+        let mut follows_marker = false;
+        slots.retain(|position, slot| {
+            let is_forgotten = self.is_forgotten(*position) || other.is_forgotten(*position);
+            if is_forgotten {
+                *slot = MARKER;
+            }
+            let is_kept = !(is_forgotten && follows_marker);
+            follows_marker = is_forgotten;
+            is_kept
+        });
+        KafkaWindow { floor: self.floor.max(other.floor), seen_hour: self.seen_hour.max(other.seen_hour), slots }
+    }
+
+    /// Gives a batch the same position in both windows. Each partition has counted the wraps of the sequence since its own first batch.
+    ///
+    /// Windows of the same time end near each other. One that was last seen hours earlier ends behind the other.
+    fn align(&mut self, other: &mut KafkaWindow) {
+        let (newer, older) = if self.seen_hour >= other.seen_hour { (self, other) } else { (other, self) };
+        let (Some(newest), Some(highest)) = (newer.highest(), older.highest()) else { return };
+        let ahead_max = if newer.seen_hour - older.seen_hour > 1 { 0 } else { KafkaSequence::END / 2 };
+        let limit = newest.saturating_add(ahead_max);
+        if highest <= limit {
+            older.shift((limit - highest) / KafkaSequence::END);
+        } else {
+            newer.shift((highest - limit).div_ceil(KafkaSequence::END));
+        }
+    }
+
+    fn shift(&mut self, wraps: u64) {
+        let distance = wraps.saturating_mul(KafkaSequence::END);
+        if self.floor > 0 {
+            self.floor = self.floor.saturating_add(distance);
+        }
+        let slots = std::mem::take(&mut self.slots).into_iter();
+        self.slots = slots.map(|(position, slot)| (position.saturating_add(distance), slot)).collect();
+    }
+
+    /// Removes the slots below the floor, and those that would not fit into the one record of the next backup.
+    fn trim(&mut self) {
+        while let Some(lowest) = self.lowest()
+            && (lowest < self.floor || self.slots.len() > RECORD_REQUESTS_MAX)
+        {
+            // The floor must cover the whole stretch of a marker.
+            let stretch_end = self.slots.remove(&lowest).filter(|slot| *slot == MARKER).and(self.lowest());
+            self.floor = self.floor.max(stretch_end.unwrap_or(lowest.saturating_add(1)));
+        }
+    }
+
+    fn is_forgotten(&self, position: u64) -> bool {
+        self.slots.range(..=position).next_back().is_some_and(|(_, slot)| *slot == MARKER)
+    }
+
+    fn lowest(&self) -> Option<u64> {
+        self.slots.keys().next().copied()
+    }
+
+    fn highest(&self) -> Option<u64> {
+        self.slots.keys().next_back().copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dedup::Limits;
+    use hourmark_model::domain::{DedupResult, Identity, MS_PER_HOUR, Sequence, TimeLimits};
+    use hourmark_model::format::{Baseline, Envelope, RestoreId};
+
+    const HOUR: u32 = 1000;
+
+    struct Partition {
+        identities: Identities,
+        offset: u64,
+    }
+
+    impl Partition {
+        fn new() -> Partition {
+            Partition { identities: Identities::new(Limits { sequences_min: 8, ..Limits::default() }), offset: 0 }
+        }
+
+        /// Restores the copies of all partitions of a cluster, in this order.
+        fn restored(copies: &[Partition], order: &[u16]) -> Partition {
+            let mut records = Vec::new();
+            for number in order {
+                let own = Coverage::of(*number, copies.len() as u16);
+                for (owner, window) in copies[usize::from(*number)].identities.producers.owners() {
+                    records.extend(requests_records(owner, window, HOUR, own));
+                }
+            }
+            let mut partition = Partition::new();
+            let finish = RestoreAction::Finish { records: 1, baseline: Baseline::default() };
+            for action in [RestoreAction::Begin, RestoreAction::Add { range: 0..1, records }, finish] {
+                let step = RestoreStep { id: RestoreId(1), action };
+                assert!(partition.identities.decide_restore_step(partition.offset, &step));
+                partition.offset += 1;
+            }
+            partition
+        }
+
+        fn send(&mut self, producer: &ProducerId, sequence: Sequence) -> DedupResult {
+            self.offset += 1;
+            let identity = Identity { producer: producer.clone(), sequence, body_hash: 7, limits: TimeLimits::NONE };
+            let stamp_ms = u64::from(HOUR) * MS_PER_HOUR;
+            let envelope = Envelope { edge: 1, edge_sequence: self.offset, stamp_ms, identities: vec![Some(identity)] };
+            self.identities.decide(self.offset, &envelope).verdicts().parts[0]
+        }
+    }
+
+    /// The result of a request that the partitions whose bits are set had accepted, out of three.
+    fn expected(subset: u64) -> DedupResult {
+        let copies = (0..3_u16).filter(|number| subset & (1 << *number) != 0).map(|number| Coverage::of(number, 3));
+        copies.reduce(Coverage::union).map_or(DedupResult::Accepted, |coverage| DedupResult::Duplicate {
+            offset: coverage.to_offset(),
+            limits: TimeLimits::NONE,
+        })
+    }
+
+    #[test]
+    fn a_restored_request_names_the_partitions_that_had_it_even_after_a_second_restore() {
+        for producer in [ProducerId::new("p").unwrap(), ProducerId::of_bodies(), ProducerId::of_kafka(1, 0, 2, 3)] {
+            let mut copies = [Partition::new(), Partition::new(), Partition::new()];
+            for subset in 0..8_u64 {
+                for (number, copy) in copies.iter_mut().enumerate() {
+                    if subset & (1 << number) != 0 {
+                        copy.send(&producer, Sequence(100 + subset));
+                    }
+                }
+            }
+            let twice = Partition::restored(&[Partition::restored(&copies, &[0, 1, 2])], &[0]);
+            for mut restored in [Partition::restored(&copies, &[2, 0, 1]), twice] {
+                for subset in 0..8 {
+                    assert_eq!(restored.send(&producer, Sequence(100 + subset)), expected(subset), "{producer:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn what_one_partition_has_forgotten_never_counts_again() {
+        for producer in [ProducerId::new("p").unwrap(), ProducerId::of_kafka(1, 0, 2, 3)] {
+            // The Kafka sequence wraps at batch 10, so partition 2 counts one wrap less than the others.
+            let sequence = |batch: u32| match producer.is_of_kafka() {
+                true => Sequence::from(KafkaSequence { first: (1 << 31) - 10, run: 0 }.after(batch)),
+                false => Sequence(batch.into()),
+            };
+            let mut copies = [Partition::new(), Partition::new(), Partition::new()];
+            for (copy, batches) in copies.iter_mut().zip([(0..30).collect(), vec![3, 15, 25], vec![25, 31]]) {
+                for batch in batches {
+                    assert_eq!(copy.send(&producer, sequence(batch)), DedupResult::Accepted);
+                }
+            }
+            for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
+                let mut restored = Partition::restored(&[Partition::restored(&copies, &order)], &[0]);
+                for batch in 0..22 {
+                    assert_eq!(restored.send(&producer, sequence(batch)), DedupResult::Expired, "{batch}");
+                }
+                for (batch, subset) in [(22, 0b001), (25, 0b111), (31, 0b100), (30, 0), (32, 0)] {
+                    assert_eq!(restored.send(&producer, sequence(batch)), expected(subset), "{batch}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Reads a partition's state as of one `consumed` as the records of a backup, while the replica continues to apply and flush.
+//!
+//! Replicas with equal `consumed` give equal records, however they divide their blocks. The requests come first, and then the rollups in
+//! the order of their series. The export ends only if the rollups match the state's digest.
+
+use crate::dedup::sequence_windows::{Owner, SequenceWindow};
+use crate::dedup::{self, ProducerSlot};
+use crate::error::{Error, damaged};
+use crate::rows::series::{Bucket, Series};
+use crate::snapshot::Capture;
+use crate::snapshot::totals::RowTotals;
+use crate::state::{PartitionState, Shared};
+use hourmark_model::domain::{Coverage, Hour};
+use hourmark_model::format::{Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup};
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+
+/// A page ends once its records have this many bytes. Tests have small stores.
+const PAGE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
+
+/// An export fails when the old values of rollups that have changed meanwhile take this much memory, as in an import.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+
+/// An export in progress. After an error it must be dropped.
+pub struct Exporter {
+    shared: Arc<Shared>,
+    capture: Capture,
+    head: PartitionHead,
+    /// The coverage of the requests that this partition has accepted.
+    coverage: Coverage,
+    /// The windows that are not exported yet.
+    producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
+    /// The period whose rollups may continue on the next page of the store.
+    unfinished: Option<SeriesPeriod>,
+    /// Records that were read and not returned yet.
+    pending: VecDeque<Record>,
+    /// The totals of the rows that were read; `None` once they have been checked.
+    rows: Option<RowTotals>,
+    totals: RecordTotals,
+    /// [`RowStore::losses`](crate::rows::RowStore::losses) before the capture.
+    losses: u64,
+}
+
+/// The rollups of a series in a period.
+struct SeriesPeriod {
+    series: Series,
+    period: Period,
+    rollups: Vec<(Hour, StoredRollup)>,
+}
+
+impl PartitionState {
+    /// Captures the state as of `consumed`. `partitions`: how many the cluster has. [`Error::Busy`] during a restore. Blocks.
+    pub fn export(&self, partitions: u16) -> Result<Exporter, Error> {
+        let losses = self.shared.rows.losses();
+        // A restore that has finished by now is complete in the capture.
+        if self.is_restoring() {
+            return Err(Error::Busy);
+        }
+        let mut capture = self.capture()?;
+        // The exports of all partitions may wait on one node, and one that fails before its turn is cheap to open again.
+        capture.limit_kept_bytes(KEPT_BYTES_MAX / usize::from(partitions));
+        let producers = capture.take_producers();
+        let summary = capture.summary();
+        if summary.restore.phase.is_restoring() {
+            return Err(Error::Busy);
+        }
+        let baseline = Baseline {
+            watermark_ms: summary.watermark_ms,
+            clock_ms: summary.clock_ms,
+            minutes_from: summary.minutes_from(),
+            revision_floor: summary.erasures.revision_floor,
+            duplicate: summary.tally.duplicate,
+            quarantined: summary.tally.quarantined,
+            erased: summary.erasures.events,
+        };
+        let sources = dedup::source_offsets(&producers);
+        let head = PartitionHead { partition: self.id(), consumed: summary.offset(), baseline, sources };
+        Ok(Exporter {
+            shared: Arc::clone(&self.shared),
+            capture,
+            head,
+            coverage: Coverage::of(self.id().0, partitions),
+            producers,
+            unfinished: None,
+            pending: VecDeque::new(),
+            rows: Some(RowTotals::default()),
+            totals: RecordTotals::default(),
+            losses,
+        })
+    }
+}
+
+impl Exporter {
+    /// Returns the state without its rollups and requests.
+    pub fn head(&self) -> PartitionHead {
+        self.head.clone()
+    }
+
+    /// Returns about 1 MiB of records; `None` after the last. [`Error::Busy`] if too many rollups have changed since the capture. Blocks.
+    pub fn next_records(&mut self) -> Result<Option<Vec<Record>>, Error> {
+        self.capture.limit_kept_bytes(KEPT_BYTES_MAX);
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        while bytes < PAGE_BYTES {
+            if let Some(record) = self.pending.pop_front() {
+                bytes += record.bytes();
+                records.push(record);
+            } else if !self.read_on()? {
+                break;
+            }
+        }
+        Ok((!records.is_empty()).then_some(records))
+    }
+
+    /// Returns the totals of all records, once [`Exporter::next_records`] has returned `None`.
+    pub fn totals(&self) -> RecordTotals {
+        self.totals
+    }
+
+    /// Reads a producer's window or a page of rollups. Returns whether there was anything left to do.
+    fn read_on(&mut self) -> Result<bool, Error> {
+        if let Some((owner, window)) = self.producers.pop_first() {
+            let hour = self.capture.summary().running_hour().0;
+            self.pending.extend(dedup::requests_records(&owner, &window, hour, self.coverage));
+            return Ok(true);
+        }
+        let page = self.capture.next_rollups()?;
+        let Some(mut rows) = self.rows.take() else { return Ok(false) };
+        let Some(page) = page else {
+            self.finish_period();
+            return self.check(rows).map(|()| true);
+        };
+        for ((series, window), stored) in page {
+            rows.add(&series, window, &stored);
+            self.add(series, window, stored);
+        }
+        self.rows = Some(rows);
+        Ok(true)
+    }
+
+    fn add(&mut self, series: Series, window: Hour, stored: StoredRollup) {
+        let period = match series.bucket() {
+            None => Period::of_hour(window),
+            Some(Bucket::Day(day)) => Period::RouteHours(day),
+            Some(Bucket::Minutes(hour)) => Period::Minutes(hour),
+        };
+        if self.unfinished.as_ref().is_some_and(|last| last.series != series || last.period != period) {
+            self.finish_period();
+        }
+        let unfinished = self.unfinished.get_or_insert_with(|| SeriesPeriod { series, period, rollups: Vec::new() });
+        unfinished.rollups.push((window, stored));
+    }
+
+    fn finish_period(&mut self) {
+        let Some(SeriesPeriod { series, period, rollups }) = self.unfinished.take() else { return };
+        self.totals += RecordTotals::of(period, &rollups);
+        let records = RollupsRecord::encode_all(period, &series.app(), series.route().as_ref(), &rollups);
+        self.pending.extend(records.into_iter().map(Record::Rollups));
+    }
+
+    /// Compares the rows with the captured summary. If they differ, the rows are damaged and the node stops.
+    fn check(&mut self, mut rows: RowTotals) -> Result<(), Error> {
+        rows.digest ^= self.capture.quarantine_digest()?;
+        let Err(what) = rows.check(self.capture.summary()) else { return Ok(()) };
+        // Not damage: the full disk lost rows that were not flushed. They are still in memory, and are written again.
+        if self.shared.rows.losses() != self.losses {
+            return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
+        }
+        let error = damaged(self.shared.id, &[], what);
+        self.shared.report(self.capture.generation(), &error);
+        Err(error)
+    }
+}

@@ -1,0 +1,222 @@
+//! Carries out a restore step, as the first part of the checkpoint that passes it. The state changes with the checkpoint's last step.
+//!
+//! A step comes from a file. A record that the partition cannot hold is skipped and not counted, so that the restore misses the backup's
+//! totals and never finishes.
+
+use super::breakdowns::BreakdownTotals;
+use super::recent::Recent;
+use super::recent_row::RecentRow;
+use super::{Inner, PartitionState, Shared};
+use crate::error::Error;
+use crate::rows::keys::Generation;
+use crate::rows::series::{Bucket, Series};
+use hourmark_model::domain::{EventTime, Hour};
+use hourmark_model::format::{
+    Baseline, Period, Record, RecordTotals, RestoreAction, RestorePhase, RestoreStep, RollupsRecord, StoredRollup,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Rollups that are decoded at a time.
+const ROLLUPS_AT_A_TIME: u64 = 1024;
+/// Looking a series up takes as long as decoding so many.
+const RECORD_ROLLUPS: u64 = 16;
+/// No real counter or revision is this high, and sums of a few of them do not overflow.
+const COUNTER_MAX: u64 = 1 << 60;
+
+/// A restore step that is being carried out.
+pub struct Restoring {
+    step: Arc<RestoreStep>,
+    records_read: usize,
+    /// A step is ordered by period, and can have a series several times.
+    rows: BTreeMap<Series, BTreeMap<Hour, RecentRow>>,
+    /// The totals of this and all earlier steps.
+    totals: RecordTotals,
+    /// The number of new hours of apps.
+    hours: u64,
+    /// The change of their digest, to XOR with it.
+    digest: u64,
+    /// The change of the other series' totals, if the step has any.
+    breakdowns: Option<BreakdownTotals>,
+}
+
+impl PartitionState {
+    /// Returns how far the partition has been restored, as of `applied`.
+    pub fn restore_phase(&self) -> RestorePhase {
+        self.shared.lock().identities_at_applied.restore_phase
+    }
+
+    /// Returns whether the rollups may be incomplete because of a restore, as of `applied` or as of `consumed`.
+    pub fn is_restoring(&self) -> bool {
+        let inner = self.shared.lock();
+        inner.identities_at_applied.restore_phase.is_restoring() || inner.summary.restore.phase.is_restoring()
+    }
+
+    /// Returns what restore steps have added, as of `consumed`.
+    pub fn restored_totals(&self) -> RecordTotals {
+        self.shared.lock().summary.restore.totals
+    }
+
+    /// Returns whether the partition has never decided on events or a command, as of `applied`. That stays so until a restore finishes.
+    pub fn is_unused(&self) -> bool {
+        self.shared.lock().identities_at_applied.is_unused()
+    }
+}
+
+impl Restoring {
+    /// Begins a step. `totals`: what the earlier ones have added.
+    pub fn new(step: Arc<RestoreStep>, totals: RecordTotals) -> Restoring {
+        Restoring { step, records_read: 0, rows: BTreeMap::new(), totals, hours: 0, digest: 0, breakdowns: None }
+    }
+
+    /// Returns the baseline, if the step finishes the restore.
+    pub fn baseline(&self) -> Option<Baseline> {
+        let RestoreAction::Finish { baseline, .. } = &self.step.action else { return None };
+        Some(Baseline {
+            revision_floor: baseline.revision_floor.min(COUNTER_MAX),
+            duplicate: baseline.duplicate.min(COUNTER_MAX),
+            quarantined: baseline.quarantined.min(COUNTER_MAX),
+            erased: baseline.erased.min(COUNTER_MAX),
+            ..*baseline
+        })
+    }
+
+    /// Reads some of the records. Returns whether any are left. Blocks.
+    pub(crate) fn read_some(&mut self, shared: &Shared, generation: Generation) -> Result<bool, Error> {
+        let step = Arc::clone(&self.step);
+        if matches!(step.action, RestoreAction::Finish { .. }) {
+            self.reload_app_hours(shared, generation)?;
+        }
+        let RestoreAction::Add { records, .. } = &step.action else { return Ok(false) };
+        let mut read = 0;
+        while read < ROLLUPS_AT_A_TIME {
+            let Some(record) = records.get(self.records_read) else { return Ok(false) };
+            self.records_read += 1;
+            if let Record::Rollups(record) = record {
+                let rollups = self.read_record(record, shared, generation)?;
+                if rollups == 0 {
+                    tracing::error!(
+                        partition = %shared.id, app = %record.app, period = ?record.period,
+                        "skipped an invalid or repeated record of a backup; the restore cannot finish"
+                    );
+                }
+                read += RECORD_ROLLUPS + rollups;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Marks the hours of apps as changed whose routes or minutes are in memory, so that they stay there together.
+    ///
+    /// Scans find routes and minutes in memory only through those hours, which a restore may have flushed before the others arrived.
+    fn reload_app_hours(&mut self, shared: &Shared, generation: Generation) -> Result<(), Error> {
+        let apps = shared.lock_recent().hours_with_breakdowns();
+        for (series, hours) in apps {
+            let mut rows: BTreeMap<Hour, RecentRow> = {
+                let recent = shared.lock_recent();
+                let find = recent.of_series(&series);
+                hours.iter().filter_map(|hour| Some((*hour, find(*hour)?.clone()))).collect()
+            };
+            // The store is read after memory: a row leaves memory only when the store has it.
+            let missing: Vec<Hour> = hours.into_iter().filter(|hour| !rows.contains_key(hour)).collect();
+            for (hour, stored) in shared.blocks(generation).find(&series, &missing)? {
+                rows.insert(hour, RecentRow::new(&series.suffix(hour), stored));
+            }
+            // A crafted backup can have routes or minutes without their hours.
+            if !rows.is_empty() {
+                self.rows.insert(series, rows);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds all rollups of a record or none, and returns their number.
+    fn read_record(&mut self, record: &RollupsRecord, shared: &Shared, generation: Generation) -> Result<u64, Error> {
+        let Ok(rollups) = record.decode() else { return Ok(0) };
+        let series = match record.period {
+            Period::Hours(_) => Series::of_app(&record.app),
+            Period::RouteHours(day) => Bucket::Day(day).series(&record.app, record.route.as_ref()),
+            Period::Minutes(hour) => Bucket::Minutes(hour).series(&record.app, record.route.as_ref()),
+        };
+        let added = RecordTotals::of(record.period, &rollups);
+        let end = EventTime::end().hour();
+        let is_valid = |(window, stored): &(Hour, StoredRollup)| {
+            (1..=COUNTER_MAX).contains(&stored.rollup.count())
+                && stored.revision <= COUNTER_MAX
+                && series.hour_of(*window) < end
+        };
+        let windows: Vec<Hour> = rollups.iter().map(|(window, _)| *window).collect();
+        if !rollups.iter().all(is_valid)
+            || self.totals.events.saturating_add(added.events) > COUNTER_MAX
+            || self.has_any(&series, &windows, shared, generation)?
+        {
+            return Ok(0);
+        }
+        self.totals += added;
+        for (window, stored) in rollups {
+            let row = RecentRow::new(&series.suffix(window), stored);
+            if let Some(bucket) = series.bucket() {
+                self.breakdowns.get_or_insert_default().add(bucket, &row.stored().rollup, row.hash());
+            } else {
+                self.hours += 1;
+                self.digest ^= row.hash();
+            }
+            self.rows.entry(series.clone()).or_default().insert(window, row);
+        }
+        Ok(added.rollups)
+    }
+
+    /// Returns whether one of these windows has a rollup already.
+    fn has_any(
+        &self,
+        series: &Series,
+        windows: &[Hour],
+        shared: &Shared,
+        generation: Generation,
+    ) -> Result<bool, Error> {
+        let in_step = self.rows.get(series).is_some_and(|rows| windows.iter().any(|window| rows.contains_key(window)));
+        let in_memory = {
+            let recent = shared.lock_recent();
+            let find = recent.of_series(series);
+            windows.iter().any(|window| find(*window).is_some())
+        };
+        // The store is read after memory: a row leaves memory only when the store has it.
+        Ok(in_step || in_memory || !shared.blocks(generation).find(series, windows)?.is_empty())
+    }
+
+    /// Puts the rollups into memory, once all records are read.
+    pub fn add_to(&mut self, recent: &mut Recent) {
+        for (series, rows) in std::mem::take(&mut self.rows) {
+            recent.put((series, rows.into_iter().collect()));
+        }
+        if let Some(baseline) = self.baseline() {
+            recent.expire_minutes(baseline.minutes_from);
+        }
+    }
+
+    /// Changes the rest of the state, under the same lock of `recent`.
+    pub(crate) fn finish(self, inner: &mut Inner) {
+        let summary = &mut inner.summary;
+        let events = self.totals.events - summary.restore.totals.events;
+        summary.restore.totals = self.totals;
+        summary.events += events;
+        summary.tally.counted += events;
+        summary.rollups += self.hours;
+        summary.rows_digest ^= self.digest;
+        if let Some(change) = &self.breakdowns {
+            summary.breakdowns.get_or_insert_default().apply(change);
+        }
+        let Some(baseline) = self.baseline() else { return };
+        summary.watermark_ms = summary.watermark_ms.max(baseline.watermark_ms);
+        summary.events += baseline.duplicate + baseline.quarantined + baseline.erased;
+        summary.tally.duplicate += baseline.duplicate;
+        summary.tally.quarantined += baseline.quarantined;
+        summary.tally.counted += baseline.erased;
+        summary.erasures.events += baseline.erased;
+        summary.erasures.revision_floor = summary.erasures.revision_floor.max(baseline.revision_floor);
+        if baseline.minutes_from > summary.minutes_from() {
+            summary.breakdowns.get_or_insert_default().expire_before(baseline.minutes_from);
+            inner.epoch += 1;
+        }
+    }
+}
