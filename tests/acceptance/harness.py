@@ -15,6 +15,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BINARY = os.environ.get("HOURMARK_BINARY", os.path.join(ROOT, "target/release/hourmark"))
 LEVEL_BREAKDOWNS = 5  # The feature level of errors, routes and minutes.
 LEVEL_KAFKA = 6  # The feature level of sources and Kafka producers.
+LEVEL_BACKUPS = 7  # The feature level of backups and restores.
 
 
 def say(text):

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Tests `hourmark source` with three nodes and real Kafka brokers. Needs Java 17, Maven and openssl.
 
-    HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_source.py [--only features|kills] [--rounds 1] [--seed 1]
+    HOURMARK_BINARY=target/release/hourmark tests/acceptance/kafka_source.py [--only features|kills|restore] [--rounds 1] [--seed 1]
 
 features: one broker. Codecs, transactions, added partitions, TLS, SASL, deleted records, field mapping, the commands, lag and API keys.
 
 kills: three brokers. Producers commit and abort interleaved transactions. Meanwhile, each round kills and restarts the node that runs the
 reader, a broker, another node, the reader's node together with a broker, all nodes, and all brokers. At the end, the count and the sum of
 every app must be those of the committed records.
+
+restore: one broker and the same producers. A backup is taken while the source reads, and restored into more partitions.
 """
 
 import argparse
@@ -110,6 +112,9 @@ class Hourmark:
     def sources(self):
         return {source["name"]: source for source in json.loads(self.run("source", "list", "-o", "json"))["sources"]}
 
+    def offsets(self, name):
+        return [partition["offset"] for partition in self.sources()[name]["partitions"]]
+
     def wait_for_source(self, name, **expected):
         def observe():
             return next((source for source in self.cluster.result("/v1/sources")["sources"] if source["name"] == name), {})
@@ -146,6 +151,7 @@ class Hourmark:
 
 @contextlib.contextmanager
 def start_nodes(directory, port, kafka, *flags):
+    directory.mkdir(exist_ok=True)
     with harness.Cluster(3, port, str(directory), flags) as cluster:
         cluster.wait_level(harness.LEVEL_KAFKA)
         yield Hourmark(cluster, kafka)
@@ -199,7 +205,7 @@ def check_latest_and_added_partitions(hourmark, driver):
     driver.run("add-partitions", "latest", 5)
     driver.send("latest", [event("latest")] * 50, partitions=5)
     hourmark.expect_count("latest", "latest", 60)
-    assert [partition["offset"] for partition in hourmark.sources()["latest"]["partitions"]] == [65, 65, 10, 10, 10]
+    assert hourmark.offsets("latest") == [65, 65, 10, 10, 10]
 
 
 def check_field_mapping(hourmark, driver):
@@ -458,6 +464,21 @@ def inject_faults(hourmark, load, producing, chooser):
     wait_for_progress()
 
 
+def check_counted_once(hourmark, load, producing):
+    """Stops the producers, and compares every app with the committed records."""
+    load.stopped.set()
+    producing.result(HANG_GUARD_SECONDS)
+
+    assert load.aborted > 0
+    wait_until("Kafka's own consumer to agree", lambda: int(load.driver.run("count-committed", load.TOPIC)), load.committed.__eq__)
+    hourmark.expect_count(load.TOPIC, None, load.committed)
+    for app, count in load.counts.items():
+        summary = hourmark.summary(app)
+        assert (summary["count"], summary["sum_ms"]) == (count, load.sums[app]), (app, count, load.sums[app], summary)
+    hourmark.cluster.digests_agree()
+    say(f"ok: {load.committed} committed records were counted once, and {load.aborted} aborted records were not counted")
+
+
 def test_kills(directory, options):
     with (
         kafka_cluster.KafkaCluster(directory, options.base_port, 3, settings=QUICK_FAILOVER) as kafka,
@@ -472,21 +493,40 @@ def test_kills(directory, options):
         producing, chooser = executor.submit(load.run), random.Random(options.seed)
         for _ in range(options.rounds):
             inject_faults(hourmark, load, producing, chooser)
-        load.stopped.set()
-        producing.result(HANG_GUARD_SECONDS)
+        check_counted_once(hourmark, load, producing)
 
-        assert load.aborted > 0
-        wait_until("Kafka's own consumer to agree", lambda: int(driver.run("count-committed", load.TOPIC)), load.committed.__eq__)
-        hourmark.expect_count(load.TOPIC, None, load.committed)
-        for app, count in load.counts.items():
-            summary = hourmark.summary(app)
-            assert (summary["count"], summary["sum_ms"]) == (count, load.sums[app]), (app, count, load.sums[app], summary)
-        hourmark.cluster.digests_agree()
-        say(f"ok: {load.committed} committed records were counted once, and {load.aborted} aborted records were not counted")
+
+def test_restore(directory, options):
+    with (
+        kafka_cluster.KafkaCluster(directory, options.base_port) as kafka,
+        concurrent.futures.ThreadPoolExecutor(1) as executor,
+        Driver(kafka, directory) as driver,
+    ):
+        load = Load(driver, options.seed)
+        kafka.create_topic(load.TOPIC, load.PARTITIONS)
+        with start_nodes(directory / "original", options.base_port + 10, kafka, "--partitions", "3") as original:
+            original.cluster.wait_level(harness.LEVEL_BACKUPS)
+            original.add(load.TOPIC)
+            producing = executor.submit(load.run)
+            before = wait_until("the source to read", lambda: original.summary()["count"], lambda count: count >= 20_000)
+            offsets_before = original.offsets(load.TOPIC)
+            original.run("backup", directory / "backup")
+            wait_until("records that the backup lacks", lambda target=load.committed: load.committed > target)
+        with start_nodes(directory / "restored", options.base_port + 10, kafka, "--partitions", "8") as restored:
+            restored.cluster.wait_level(harness.LEVEL_BACKUPS)
+            restored.run("restore", directory / "backup")
+            assert restored.sources()[load.TOPIC]["state"] == "paused"
+            offsets, count = restored.offsets(load.TOPIC), restored.summary()["count"]
+            assert len(offsets) == load.PARTITIONS and min(offsets) > 0, offsets
+            assert all(now >= was for now, was in zip(offsets, offsets_before, strict=True)), (offsets_before, offsets)
+            assert before <= count < load.committed, (before, count, load.committed)
+            say(f"restored {count} events and the offsets {offsets}")
+            restored.run("source", "resume", load.TOPIC)
+            check_counted_once(restored, load, producing)
 
 
 def main():
-    tests = {"features": test_features, "kills": test_kills}
+    tests = {"features": test_features, "kills": test_kills, "restore": test_restore}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", choices=tests)
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault is injected")
