@@ -17,9 +17,7 @@ import tempfile
 
 import side_by_side
 from history import memory_mib
-from side_by_side import Results, aggregated, bench, count, cpu, harness
-
-TIMES = {"live": ["--live"], "day": [], "old": ["--first-hour", "2020-01-01T00"]}
+from side_by_side import TIMES, Results, aggregated, bench, count, cpu, harness
 
 
 def run(options: argparse.Namespace, binary: str, flags: list[str]) -> dict:

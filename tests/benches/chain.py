@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Side by side: Kafka, Spark Structured Streaming and Cassandra one after the other; three Hourmark nodes do the work of all three.
 
-    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--binary target/dist/hourmark]
+    tests/benches/chain.py [--events 5M] [--rounds 3] [--message-events 1] [--times live] [--binary target/dist/hourmark]
 
 Needs Java 17, Maven and kcat (Debian: apt-get install openjdk-17-jre-headless maven kcat), `pip install pyspark==4.3.0 cassandra-driver`
 and 8 GiB of free memory. Maven fetches Kafka and Cassandra once, into ~/.cache/hourmark/jars. Both get the same file, a fifth more
@@ -11,7 +11,7 @@ The chain: kcat sends to three brokers, Spark aggregates the events by hour, and
 from the first send until Cassandra has acked the last row. The settings below are the fastest we know. A message has one event, or
 --message-events, which makes the chain faster. Nothing is fsynced before an ack, and only Kafka keeps copies. Hourmark fsyncs on a
 majority of three nodes before it acks, keeps three copies of everything, and runs with its defaults; its time ends when an answer has
-every event.
+every event. Hourmark also stores minutes, unless --times is old.
 
 Every number of both is compared with what was sent: count, minimum, maximum and average by app and hour must be right, Spark's median
 within 3 % of rank. CPU is that of all servers and the client, memory the sum of the servers' peaks.
@@ -36,7 +36,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING
 
 import side_by_side
-from side_by_side import Processes, Results, aggregated, bench, count, cpu, kafka_cluster
+from side_by_side import TIMES, Processes, Results, aggregated, bench, count, cpu, kafka_cluster
 
 if TYPE_CHECKING:
     import argparse
@@ -312,6 +312,7 @@ def main() -> None:
     parser = side_by_side.parser(__doc__, base_port=25040)
     parser.add_argument("--events", type=count, default="5M")
     parser.add_argument("--message-events", type=int, default=1, help="events in a message of Kafka")
+    parser.add_argument("--times", choices=TIMES, default="live", help="the last minute, the last 24 hours, or a day too old for minutes")
     options = parser.parse_args()
     side_by_side.hourmark(options.binary)
     install()
@@ -319,7 +320,7 @@ def main() -> None:
     results = Results(options)
     with tempfile.TemporaryDirectory() as directory:
         events, *files = (pathlib.Path(directory, name) for name in ("events", "warm-up", "measured"))
-        side_by_side.save(options.binary, events, options.events + options.events // 5, "--prefix", "chain")
+        side_by_side.save(options.binary, events, options.events + options.events // 5, "--prefix", "chain", *TIMES[options.times])
         with events.open("rb") as source:
             for path, number in zip(files, (options.events // 5, options.events)):
                 write_messages(source, number, options.message_events, path)

@@ -6,6 +6,7 @@
 Needs `pip install chdb`, and 10 GB of disk for a year. The file has 1,000 apps with ten events an app and hour on average, as NDJSON.
 `hourmark send` takes it to one node, and to three; the time ends when an answer has every event. ClickHouse reads it in this process into
 one table with count, sum, minimum, maximum and a DDSketch of 1 % for each app and hour: one copy, not fsynced, its parts not merged.
+The events are too old for minutes, so both systems store only hours.
 """
 import argparse
 import subprocess
@@ -14,7 +15,7 @@ import time
 
 import side_by_side
 from history import memory_mib, store_mb
-from side_by_side import Results, harness
+from side_by_side import TIMES, Results, harness
 
 TABLE = """CREATE TABLE rollups (app LowCardinality(String), hour DateTime('UTC'), events SimpleAggregateFunction(sum, UInt64),
     total SimpleAggregateFunction(sum, Float64), low SimpleAggregateFunction(min, Float64), high SimpleAggregateFunction(max, Float64),
@@ -61,7 +62,7 @@ def main() -> None:
     results, events = Results(options), options.hours * 10_000
     with tempfile.TemporaryDirectory() as directory:
         file = f"{directory}/events.ndjson"
-        side_by_side.save(options.binary, file, events, "--hours", options.hours, "--zipf", 0, "--late", 0)
+        side_by_side.save(options.binary, file, events, "--hours", options.hours, "--zipf", 0, "--late", 0, *TIMES["old"])
         results.turns({"three nodes": lambda: hourmark(options, 3, file, events), "one node": lambda: hourmark(options, 1, file, events),
                        "clickhouse": lambda: clickhouse(file, events)})
     for ours in ("one node", "three nodes"):

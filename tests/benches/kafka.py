@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares three Hourmark nodes with Kafka as the target of a producer, and with Spark as the reader of a topic.
 
-    tests/benches/kafka.py [--only produce|read] [--records 4M] [--rounds 2] [--binary target/dist/hourmark]
+    tests/benches/kafka.py [--only produce|read] [--records 4M] [--rounds 2] [--times live] [--binary target/dist/hourmark]
 
 Runs alternate, and all processes share the machine's cores. Each record is one JSON event from `hourmark bench --save`.
 
@@ -36,7 +36,7 @@ from typing import TYPE_CHECKING
 
 import chain
 import side_by_side
-from side_by_side import Results, count, cpu, harness, kafka_cluster
+from side_by_side import TIMES, Results, count, cpu, harness, kafka_cluster
 
 if TYPE_CHECKING:
     from cassandra.cluster import Session
@@ -136,7 +136,7 @@ def produce_to_hourmark(options: argparse.Namespace, payloads: pathlib.Path) -> 
 
 def compare_producing(options: argparse.Namespace, directory: pathlib.Path, results: Results) -> None:
     payloads = directory / "payloads"
-    side_by_side.save(options.binary, payloads, PAYLOADS, "--prefix", "service")
+    side_by_side.save(options.binary, payloads, PAYLOADS, "--prefix", "service", *TIMES[options.times])
     results.turns(
         {"kafka": lambda: produce_to_kafka(options, payloads), "hourmark-listener": lambda: produce_to_hourmark(options, payloads)}
     )
@@ -180,7 +180,7 @@ def read_with_hourmark(options: argparse.Namespace, bootstrap: str, hours: chain
 def fill_topic(options: argparse.Namespace, kafka: kafka_cluster.KafkaCluster, topic: str, records: int, events: pathlib.Path) -> None:
     """Leaves the topic's events in the file `events`."""
     messages = events.with_name("messages")
-    side_by_side.save(options.binary, events, records, "--prefix", "service")
+    side_by_side.save(options.binary, events, records, "--prefix", "service", *TIMES[options.times])
     with events.open("rb") as source:
         chain.write_messages(source, records, 1, messages)
     kafka.create_topic(topic, chain.CORES)
@@ -217,6 +217,7 @@ def main() -> None:
     parser.add_argument("--records", type=count, default="4M", help="measured records of each run")
     parser.add_argument("--partitions", type=int, default=6, help="produce: partitions of the topic, in Kafka and in Hourmark")
     parser.add_argument("--producer-property", nargs="+", default=[], metavar="NAME=VALUE", help="produce: such as batch.size=262144")
+    parser.add_argument("--times", choices=TIMES, default="live", help="the last minute, the last 24 hours, or a day too old for minutes")
     options = parser.parse_args()
     harness.BINARY = side_by_side.hourmark(options.binary)
     side_by_side.program("java", "Debian: apt-get install openjdk-17-jre-headless")

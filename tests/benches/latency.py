@@ -3,7 +3,7 @@
 
     tests/benches/latency.py [--seconds 8] [--rounds 3] [--only acks|reads|cold] [--partitions 3] [--binary FILE]
 
-Needs only the binary. Acks: three nodes receive NDJSON in requests of 10,000 (and 1,000) events as fast as they can, then at half that
+Needs only the binary. Acks: three nodes receive live NDJSON in requests of 10,000 (and 1,000) events as fast as they can, then at half that
 rate, where the latency of a request counts from when it was due. The time to sync 64 KiB on the same disk is printed beside it. Reads:
 while three nodes receive events of the current hour at full rate, this hour is read linearizably for random apps, 200 times a second, at
 any node; `--partitions 1` is what `hourmark dev` creates on two cores. Cold: all nodes are restarted with 720 hours of 100 apps, and the
@@ -23,7 +23,7 @@ from side_by_side import Results, bench, harness, ingest
 
 def acks(options, results):
     for size, connections in ((10_000, 12), (1000, 64)):
-        flags = ["--spawn", 3, "--base-port", options.base_port, "--request-events", size, "--connections", connections]
+        flags = ["--spawn", 3, "--base-port", options.base_port, "--request-events", size, "--connections", connections, "--live"]
         name = f"requests of {size:,}"
         results.turns({f"{name}, highest rate": lambda: ingest(bench(options.binary, *flags, "--events", "4M"))})
         rate = int(results.median(f"{name}, highest rate", "events_per_s") / 2)

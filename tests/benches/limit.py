@@ -6,12 +6,13 @@
 Needs only the binary. `hourmark bench local` parses, routes, encodes, decodes and aggregates the same NDJSON from memory with the product's
 own code, with a thread for each core. The cluster of three nodes does the same, and also receives it over HTTP, replicates it three
 times, fsyncs it and answers, on the same cores as the client. The cluster gets a warm-up, which the single process hardly needs.
+The single process aggregates only hours, so the cluster gets events that are too old for minutes.
 """
 import json
 import subprocess
 
 import side_by_side
-from side_by_side import Results, bench, count, ingest
+from side_by_side import TIMES, Results, bench, count, ingest
 
 
 def local(options):
@@ -27,7 +28,7 @@ def main():
     options = parser.parse_args()
     side_by_side.hourmark(options.binary)
     results = Results(options)
-    flags = ["--spawn", 3, "--base-port", options.base_port, "--events", options.events]
+    flags = ["--spawn", 3, "--base-port", options.base_port, "--events", options.events, *TIMES["old"]]
     results.turns({"in one process": lambda: local(options), "cluster": lambda: ingest(bench(options.binary, *flags))})
     results.ratio_goal("replicated and fsynced against neither", "cluster", "in one process", "events_per_s", 0.5)
     results.finish()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the questions over all apps: p50 and p99 at rest and while events come in, and the memory and disk of a node.
 
-    tests/benches/overview.py [--apps 100k] [--row-events 10] [--hours 2] [--times 20] [--window 15m]
+    tests/benches/overview.py [--apps 100k] [--row-events 10] [--hours 2] [--times 20] [--window 15m] [--minute-retention off]
 
 Needs `pip install crc32c`, and takes the binary from HOURMARK_BINARY. Three nodes get the last hours of all apps, and the same hours of the
 week before. The questions go to the nodes in turn. Then they are asked again while each app gets one more event a second.
@@ -13,17 +13,21 @@ import random
 import subprocess
 import tempfile
 import time
+import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 
 import side_by_side
-from history import HOUR_MS, memory_mib, post, repeating, store_mb, varint
+from history import HOUR_MS, hour_text, memory_mib, post, repeating, store_mb, varint
 from side_by_side import count, harness
 
 BATCH_EVENTS = 200_000
+HOUR = int(time.time() // 3600)
 QUESTIONS = {
     "top 10 by p99": "/v1/top?by=p99&last=1h",
+    # Reads two rollups per app, whereas last=1h reads minutes.
+    "top 10 of whole hours": f"/v1/top?by=p99&from={hour_text(HOUR - 1)}&to={hour_text(HOUR + 1)}",
     "top 50 with curves": "/v1/top?by=p95&last=1h&limit=50&curve=p95",
     "top 10 by change": "/v1/top?by=p95_change&compare=week&last=1h",
     "top 10 by Apdex": "/v1/top?by=apdex&apdex=30&last=1h",
@@ -54,8 +58,13 @@ def measure(cluster: harness.Cluster, path: str, times: int) -> str:
     took = []
     for url in itertools.islice(itertools.cycle(cluster.urls), times):
         begun = time.monotonic()
-        with urllib.request.urlopen(url + path, timeout=60) as answer:
-            answer.read()
+        try:
+            with urllib.request.urlopen(url + path, timeout=60) as answer:
+                answer.read()
+        except urllib.error.HTTPError as error:
+            if error.code != 503:
+                raise
+            return f"503 after {time.monotonic() - begun:.1f} s"
         took.append((time.monotonic() - begun) * 1000)
     took.sort()
     return f"{took[len(took) // 2]:7.1f} {took[len(took) * 99 // 100]:7.1f}"
@@ -66,9 +75,10 @@ def main() -> None:
     for flag, default in (("--apps", "100k"), ("--row-events", "10"), ("--hours", "2"), ("--times", "20")):
         parser.add_argument(flag, type=count, default=default)
     parser.add_argument("--window", default="1h", choices=["1h", "15m"])
-    parser.add_argument("--only", default="", help="only the questions with this in their name")
+    parser.add_argument("--minute-retention", default="8d", help="use off to compare windows, because minutes would dominate the store")
+    parser.add_argument("--only", nargs="+", default=[""], help="only the queries with one of these texts in their name")
     options, sequences = parser.parse_args(), itertools.count()
-    questions = {name: path for name, path in QUESTIONS.items() if options.only in name}
+    questions = {name: path for name, path in QUESTIONS.items() if any(text in name for text in options.only)}
     with tempfile.TemporaryDirectory() as name, harness.Cluster(3, directory=name) as cluster:
         def send(bodies: Iterator[bytes]) -> None:
             for body in bodies:
@@ -79,7 +89,9 @@ def main() -> None:
             send(batches(options.apps, 1, int(begun * 1000), int(begun * 1000)))
             time.sleep(max(0, begun + 1 - time.time()))
 
-        subprocess.run([harness.BINARY, "settings", "--window", options.window, "--server", cluster.urls[0]], check=True, capture_output=True)
+        cluster.wait_level(harness.LEVEL_BREAKDOWNS)
+        settings = ["--window", options.window, "--minute-retention", options.minute_retention, "--yes"]
+        subprocess.run([harness.BINARY, "settings", *settings, "--server", cluster.urls[0]], check=True, stdout=subprocess.DEVNULL)
         now_ms, begun = int(time.time() * 1000), time.monotonic()
         for ago in [*range(168 + options.hours - 1, 167, -1), *range(options.hours - 1, -1, -1)]:
             first_ms = (now_ms // HOUR_MS - ago) * HOUR_MS
@@ -95,7 +107,7 @@ def main() -> None:
                 print(f"{name:24} {at_rest[name]} {measure(cluster, path, options.times)}", flush=True)
         print(f"in the end {memory_mib(cluster)} MiB")
         cluster.nodes[0].kill(15)
-        print(f"the store of a node has {store_mb(cluster.nodes[0].data_dir):.0f} MB")
+        print(f"the store of a node has {store_mb(cluster.nodes[0].data_dir):.1f} MB")
 
 
 if __name__ == "__main__":

@@ -4,8 +4,8 @@
     tests/benches/scale.py [--events 4M] [--rounds 3] [--draw-only] [--binary target/dist/hourmark]
 
 Needs only the binary. Each point is a new cluster under `hourmark bench` at full rate; every answer is compared with what was sent. All
-nodes share this machine, so more of them show the cost of replication, not the gain of more machines. All events lie in one hour, like
-those of a running system; for 100,000 apps, events of all hours of a day are measured, too (two million rows with two events each).
+nodes share this machine, so more of them show the cost of replication, not the gain of more machines. All events lie in the last minute,
+like those of a running system.
 Results are written to docs/curves/scale.json and drawn to docs/curves/*.svg; --draw-only draws without measuring.
 """
 import json
@@ -19,9 +19,8 @@ USUAL = ["--partitions", "3"]  # On few cores, the default is one.
 POINTS = {
     "partitions": [(each, ["--spawn", 3], ["--partitions", str(each)]) for each in (1, 8, 32)],
     "nodes": [(each, ["--spawn", each], USUAL) for each in (1, 3, 5)],
-    "apps": [(each, ["--spawn", 3, "--hours", 1, "--apps", each], USUAL) for each in (1000, 10_000, 100_000)],
+    "apps": [(each, ["--spawn", 3, "--apps", each], USUAL) for each in (1000, 10_000, 100_000)],
 }
-HISTORY = "100,000 apps, 24 hours"
 
 
 def draw():
@@ -51,11 +50,11 @@ def main():
 
     def run(flags, node_flags):
         return ingest(bench(options.binary, *flags, "--base-port", options.base_port, "--events", options.events,
-                            "--warm-up", options.events // 10, "--request-events", "10k", node_flags=node_flags))
+                            "--warm-up", options.events // 10, "--request-events", "10k", "--live", node_flags=node_flags))
 
     runs = {f"{each:,} {what}": lambda flags=flags, node_flags=node_flags: run(flags, node_flags)
             for what, points in POINTS.items() for each, flags, node_flags in points}
-    results.turns(runs | {HISTORY: lambda: run(["--spawn", 3, "--apps", 100_000], USUAL)})
+    results.turns(runs)
     results.goal("events/s with 100,000 apps", results.median("100,000 apps", "events_per_s"), 2e6)
     results.goal("MiB of a node with 100,000 apps", results.median("100,000 apps", "node_mib_max"), 1.5e9 / 2**20, is_at_least=False)
     try:

@@ -52,8 +52,8 @@ def main() -> None:
     options = parser.parse_args()
     hot = "bench query --events 20k --mix hour=1 --keys 1 --duration 3s --consistency"
     loads = {
-        "large requests": (f"bench --events {options.events} --no-verify", "events_per_second"),
-        "single events": ("bench --events 50k --request-events 1 --connections 64 --anonymous --no-verify", "events_per_second"),
+        "large requests": (f"bench --events {options.events} --live --no-verify", "events_per_second"),
+        "single events": ("bench --events 50k --request-events 1 --connections 64 --anonymous --live --no-verify", "events_per_second"),
         "hot hour, linearizable": (f"{hot} linearizable", "questions_per_second"),
         "hot hour, local": (f"{hot} local", "questions_per_second"),
     }

@@ -19,6 +19,9 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TICKS = os.sysconf("SC_CLK_TCK")
 SKIPPED = 77
+# Flags of `hourmark bench` for the timestamps, which decide how many rollups the events create. live: the last minute. day: the last
+# 24 hours, an import with up to 1,440 minutes per app. old: 24 hours beyond the minute retention.
+TIMES = {"live": ["--live"], "day": [], "old": ["--first-hour", "2020-01-01T00"]}
 
 sys.path.insert(0, str(ROOT / "tests/acceptance"))
 import harness  # noqa: E402 (real node processes, shared with the acceptance runs)

@@ -10,6 +10,7 @@ aggregation for any number of groups, no UI, 4 GB of heap, a schema that is give
 the JVM up. Its rate is printed without the start-up (for which the goal is) and with the start of the session. Hourmark acks events
 when they are fsynced on a majority of three nodes; its time ends when an answer has all of them, and every answer is compared with what
 was sent. Spark may get fewer events: its rate after the start-up does not depend on their number, beyond a few million.
+The events are too old for minutes, so both systems compute only hours.
 """
 import json
 import os
@@ -19,7 +20,7 @@ import sys
 import tempfile
 
 import side_by_side
-from side_by_side import Results, aggregated, bench, count
+from side_by_side import TIMES, Results, aggregated, bench, count
 
 JOB = """
 import json, os, pathlib, sys, time
@@ -111,13 +112,13 @@ def main():
     with tempfile.TemporaryDirectory() as directory:
         for name, events in (("warm-up", options.spark_events // 10), ("measured", options.spark_events)):
             path = pathlib.Path(f"{directory}/{name}.ndjson")
-            side_by_side.save(binary, path, events, "--prefix", "spark")
+            side_by_side.save(binary, path, events, "--prefix", "spark", *TIMES["old"])
             split(path, pathlib.Path(f"{directory}/{name}"), 2 * os.cpu_count())
             path.unlink()
         results.turns({
             "spark": lambda: spark(directory, options.spark_events),
             "hourmark": lambda: aggregated(bench(binary, "--spawn", 3, "--base-port", options.base_port, "--events", options.events,
-                                                 "--warm-up", options.events // 10)),
+                                                 "--warm-up", options.events // 10, *TIMES["old"])),
         })
     results.ratio_goal("NDJSON to rollups", "hourmark", "spark", "events_per_s", 20)
     results.finish()
