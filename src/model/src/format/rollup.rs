@@ -146,8 +146,17 @@ pub(super) fn take_in(reader: &mut Reader<'_>, scale: u8) -> Result<Rollup, Erro
         _ => take_plain(reader, kind, scale)?,
     };
     let mut rollup = details::take(reader, rollup, flags, scale)?;
+    if rollup.quarters().is_some_and(|quarters| quarters.iter().any(|quarter| lacks_details_of(&rollup, quarter))) {
+        return Err(reader.invalid("combination of an hour and its 15-minute windows"));
+    }
     rollup.set_has_minutes(flags.has_minutes);
     Ok(rollup)
+}
+
+/// The flags come from the hour, so encoding it would drop such details of a quarter.
+fn lacks_details_of(hour: &Rollup, quarter: &Rollup) -> bool {
+    (quarter.is_estimated() && !hour.is_estimated())
+        || (quarter.error_count().is_some() && hour.error_count().is_none())
 }
 
 fn take_quarters(reader: &mut Reader<'_>, kind: u8, flags: Flags, scale: u8) -> Result<Rollup, Error> {
@@ -209,6 +218,26 @@ pub(super) mod tests {
             rollup.record_with(outcome, [ResponseTime(value * value * 1000)].into_iter(), 0, &config);
         }
         rollup
+    }
+
+    #[test]
+    fn a_quarter_with_details_that_its_hour_lacks_is_rejected() {
+        let config = SketchConfig::default();
+        let with_weight = with_outcomes(0);
+        let mut with_outcome = Rollup::default();
+        with_outcome.record_with(Outcome::new(Some(200), None), [ResponseTime(1)].into_iter(), 0, &config);
+        for quarter in [with_weight, with_outcome] {
+            let flags = Flags::of(&quarter);
+            let read = |hour: &Rollup| {
+                let mut bytes = Vec::from_iter(flags.byte());
+                let quarters = [quarter.clone(), Rollup::default(), Rollup::default(), Rollup::default()];
+                put_quarters(&mut bytes, hour, &quarters, flags, 0);
+                details::put(&mut bytes, hour, flags, 0);
+                take(&mut Reader::new(LAYOUT, &bytes))
+            };
+            assert!(read(&quarter).is_ok());
+            assert!(read(&rollup_of(&[1])).is_err());
+        }
     }
 
     #[test]
