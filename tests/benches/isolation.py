@@ -164,10 +164,11 @@ def measure(name: str, node: harness.Node, secrets: dict[str, str], requests: li
     body = "".join(event(f"quiet-{number % 20}", WIDE_HOUR) for number in range(2000)).encode()
     write = Request("/v1/events", body, {"Content-Type": "application/x-ndjson"})
     latencies_ms: list[float] = []
-    failures = 0
+    failures: collections.Counter[int | str] = collections.Counter()
     end = time.monotonic() + seconds
     while (start := time.monotonic()) < end:
-        failures += send(node.http, secrets["quiet"], write, stopped) != 200
+        if (outcome := send(node.http, secrets["quiet"], write, stopped)) != 200:
+            failures[outcome] += 1
         latencies_ms.append((time.monotonic() - start) * 1000)
         time.sleep(0.02)
     stopped.set()
@@ -175,8 +176,10 @@ def measure(name: str, node: harness.Node, secrets: dict[str, str], requests: li
     loader.join()
     p99 = sorted(latencies_ms)[len(latencies_ms) * 99 // 100]
     memory = peak_memory_mib(node)
-    print(f"{name:<34}{p99:>7.0f}{max(latencies_ms):>8.0f}{len(latencies_ms):>8}{failures:>8}{memory:>7}  {outcomes}", flush=True)
-    return failures == 0 and p99 < P99_MS_MAX and memory < MEMORY_MIB_MAX
+    print(f"{name:<34}{p99:>7.0f}{max(latencies_ms):>8.0f}{len(latencies_ms):>8}{failures.total():>8}{memory:>7}  {outcomes}", flush=True)
+    if failures:
+        print(f"  outcomes of the failed writes: {dict(failures)}", flush=True)
+    return not failures and p99 < P99_MS_MAX and memory < MEMORY_MIB_MAX
 
 
 def create_key(node: harness.Node, name: str, can: list[str], admin_secret: str | None) -> str:
