@@ -73,6 +73,11 @@ impl Admission {
         (used.bytes.saturating_sub(bytes_max / 4 * 3), used.requests.saturating_sub(requests_max / 4 * 3))
     }
 
+    /// Whether less than a sixteenth of the bytes is free: half of what [`key_share`] leaves to other keys.
+    pub fn is_almost_full(&self) -> bool {
+        self.budget.bytes_max - self.budget.used().bytes < self.budget.bytes_max / 16
+    }
+
     /// Records that a batcher refuses requests to free a part of the budget.
     pub fn mark_shed(&self, now: Instant) {
         self.budget.used().shed_at = Some(now);
@@ -138,6 +143,12 @@ impl Permit {
         acquired.inspect_err(|_| self.allowance.release(bytes))?;
         self.bytes += bytes;
         Ok(())
+    }
+
+    /// Whether it has a key whose requests together hold at most a sixteenth of the node's bytes.
+    pub(crate) fn has_small_key(&self) -> bool {
+        let small = self.budget.bytes_max / 16;
+        self.allowance.key_name().is_some() && self.bytes <= small && !self.allowance.key_holds_more_than(small)
     }
 
     /// The bytes that are reserved.

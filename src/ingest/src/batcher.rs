@@ -11,7 +11,7 @@
 //! - An entry is encoded once. However often it is appended, (edge, sequence) tells every replica whether it has seen it.
 //! - The sequences in flight span fewer than [`SEQUENCE_SPAN_MAX`]: a replica remembers that many.
 //! - Parts for a partition that does not answer must not use up the node's budget for all partitions. When the budget is nearly used up,
-//!   the newest of these parts are rejected.
+//!   the newest of these parts are rejected. Those of API keys that hold little are spared while the budget has room.
 
 mod queue;
 #[cfg(test)]

@@ -213,9 +213,14 @@ impl Queue {
         self.bytes = self.parts.iter().map(QueuedPart::bytes).sum();
         // Then the newest parts in the queue are rejected.
         let (mut bytes, mut requests) = admission.excess(now);
+        // A key that overloads the node must not cost small keys their writes, which would free little. But many small keys must not use
+        // up the budget either, with their bytes or with their number of requests.
+        let spares_small_keys = requests == 0 && !admission.is_almost_full();
+        let may_reject = |part: &QueuedPart| !(spares_small_keys && part.waiter.permit.has_small_key());
         let mut rejected = Vec::new();
         while (bytes, requests) != (0, 0)
-            && let Some(newest) = self.parts.pop_back()
+            && let Some(index) = self.parts.iter().rposition(may_reject)
+            && let Some(newest) = self.parts.remove(index)
         {
             self.bytes -= newest.bytes();
             bytes = bytes.saturating_sub(newest.waiter.permit.bytes());

@@ -1,5 +1,6 @@
 //! Whole requests to a log with faults: their answers, and which events count.
 
+mod fairness;
 mod restore;
 
 use super::*;
