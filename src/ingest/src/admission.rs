@@ -60,7 +60,7 @@ impl Admission {
         Ok(Permit { budget: self.budget.clone(), bytes: 0, allowance: RequestQuota::default() })
     }
 
-    /// Bytes and requests in use beyond three quarters of the budget. The caller must refuse this many.
+    /// Bytes and requests in use beyond three quarters of the budget. The caller rejects up to this many.
     ///
     /// Zero for [`CHECK_INTERVAL`] after any batcher has refused some ([`Admission::mark_shed`]): their permits are dropped a moment
     /// later, and must not be counted twice.

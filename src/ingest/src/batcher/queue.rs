@@ -202,7 +202,7 @@ impl Queue {
         }
     }
 
-    /// Rejects the newest parts if the log is silent and the budget nearly used up.
+    /// Rejects the newest parts if the log is silent and the budget nearly used up. Spares those of small keys while there is room.
     pub fn shed(&mut self, now: Instant, admission: &Admission) {
         if self.check_at.is_none_or(|check_at| now < check_at) {
             return;
@@ -213,8 +213,8 @@ impl Queue {
         self.bytes = self.parts.iter().map(QueuedPart::bytes).sum();
         // Then the newest parts in the queue are rejected.
         let (mut bytes, mut requests) = admission.excess(now);
-        // A key that overloads the node must not cost small keys their writes, which would free little. But many small keys must not use
-        // up the budget either, with their bytes or with their number of requests.
+        // Rejecting the write of a key that holds few bytes frees little, and punishes it for another key's load. Such keys are spared,
+        // unless the bytes or the requests are about to run out.
         let spares_small_keys = requests == 0 && !admission.is_almost_full();
         let may_reject = |part: &QueuedPart| !(spares_small_keys && part.waiter.permit.has_small_key());
         let mut rejected = Vec::new();
