@@ -7,10 +7,8 @@ use hourmark_cli::commands::{
     report, restore, send, settings, source, start, status, top, verify,
 };
 use hourmark_cli::help::group_commands;
-use hourmark_cli::runtime::{block_on, block_on_runtime};
 use hourmark_tools::{bench, simulate};
 use std::process::ExitCode;
-use tokio::runtime::Builder;
 
 /// musl's own allocator is slow when several threads allocate. glibc's keeps what each thread has freed, which takes half as much
 /// memory again during an import.
@@ -101,29 +99,28 @@ fn parse() -> Arguments {
 fn main() -> ExitCode {
     let outcome = match parse().command {
         Command::Start(arguments) => start::run(&arguments),
-        Command::Dev(arguments) => block_on(dev::run(&arguments)),
+        Command::Dev(arguments) => dev::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),
-        Command::Send(arguments) => block_on(send::run(&arguments)),
-        Command::Source(arguments) => block_on(source::run(&arguments)),
-        Command::Top(arguments) => block_on(top::run(&arguments)),
-        Command::Query(arguments) => block_on(query::run(&arguments)),
-        Command::Apps(arguments) => block_on(apps::run(&arguments)),
-        Command::Export(arguments) => block_on(export::run(&arguments)),
-        // One task drives all connections, so one thread avoids that threads wake each other.
-        Command::Bench(arguments) => block_on_runtime(&mut Builder::new_current_thread(), bench::run(&arguments)),
-        Command::Erase(arguments) => block_on(erase::run(&arguments)),
-        Command::Settings(arguments) => block_on(settings::run(&arguments)),
-        Command::BadRecords(arguments) => block_on(bad_records::run(&arguments)),
-        Command::Backup(arguments) => block_on(backup::run(&arguments)),
-        Command::Restore(arguments) => block_on(restore::run(&arguments)),
-        Command::Status(arguments) => block_on(status::run(&arguments)),
-        Command::Verify(arguments) => block_on(verify::run(&arguments)),
-        Command::Drain(arguments) => block_on(nodes::drain(&arguments)),
-        Command::Remove(arguments) => block_on(nodes::remove(&arguments)),
-        Command::Key(arguments) => block_on(key::run(&arguments)),
+        Command::Send(arguments) => send::run(&arguments),
+        Command::Source(arguments) => source::run(&arguments),
+        Command::Top(arguments) => top::run(&arguments),
+        Command::Query(arguments) => query::run(&arguments),
+        Command::Apps(arguments) => apps::run(&arguments),
+        Command::Export(arguments) => export::run(&arguments),
+        Command::Bench(arguments) => bench::run(&arguments),
+        Command::Erase(arguments) => erase::run(&arguments),
+        Command::Settings(arguments) => settings::run(&arguments),
+        Command::BadRecords(arguments) => bad_records::run(&arguments),
+        Command::Backup(arguments) => backup::run(&arguments),
+        Command::Restore(arguments) => restore::run(&arguments),
+        Command::Status(arguments) => status::run(&arguments),
+        Command::Verify(arguments) => verify::run(&arguments),
+        Command::Drain(arguments) => nodes::drain(&arguments),
+        Command::Remove(arguments) => nodes::remove(&arguments),
+        Command::Key(arguments) => key::run(&arguments),
         Command::Certs(arguments) => certs::run(&arguments),
-        Command::JoinToken(arguments) => block_on(join_token::run(&arguments)),
-        Command::Audit(arguments) => block_on(audit::run(&arguments)),
+        Command::JoinToken(arguments) => join_token::run(&arguments),
+        Command::Audit(arguments) => audit::run(&arguments),
         Command::Simulate(arguments) => simulate::run(&arguments),
         Command::Completions(arguments) => completions::run(&arguments, &mut Arguments::command()),
         Command::Man(arguments) => man::run(&arguments, Arguments::command()),

@@ -9,6 +9,7 @@ use crate::output::{Format, Output, Table, json, table};
 use crate::process::tell;
 use crate::queries::client::{App, QueryClient, QueryFlags};
 use crate::queries::flags::Selection;
+use crate::runtime::block_on;
 use hourmark_api::csv::escape_formula;
 use hourmark_model::zone::Zone;
 use std::collections::BTreeMap;
@@ -39,7 +40,11 @@ pub struct Arguments {
 }
 
 /// Asks and prints the answer.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let (asker, selection) = (QueryClient::new(&arguments.asking)?, &arguments.selection);
     let limit = arguments.limit.map_or(usize::MAX, NonZeroUsize::get);
     let (mut apps, mut cursor) = (Vec::new(), None);

@@ -6,6 +6,7 @@ use crate::failure::Outcome;
 use crate::output;
 use crate::output::times::Clock;
 use crate::output::{Format, Output, Table, json};
+use crate::runtime::block_on;
 use hourmark_api::AuditResponse;
 use hourmark_model::zone::Zone;
 use std::time::Duration;
@@ -42,7 +43,11 @@ pub struct Arguments {
 }
 
 /// Asks and prints the answer.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let path = format!("/v1/audit?limit={}", arguments.limit);
     let client = arguments.connection.client()?;
     let audit: AuditResponse = client.ask(&path, arguments.timeout).await?;

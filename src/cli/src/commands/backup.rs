@@ -5,6 +5,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::Output;
 use crate::process::tell;
+use crate::runtime::block_on;
 use crate::signals::Signals;
 use clap::ValueHint;
 use cluster::environment::create_private_files;
@@ -66,7 +67,11 @@ pub struct Arguments {
 }
 
 /// Writes the backup, prunes, and prints the summary.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     // Without this, a signal would leave the locks and the copy of the data directories behind.
     let mut signals = Signals::with_hangup()?;
     let target = arguments.storage.create(&arguments.target)?;

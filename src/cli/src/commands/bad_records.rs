@@ -6,6 +6,7 @@ use crate::escape::escaped;
 use crate::failure::Outcome;
 use crate::output::{self, Format, Output, Table, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use futures::future::join_all;
 use hourmark_api::{BadRecordResponse, BadRecordsResponse};
 use hourmark_client::Client;
@@ -51,7 +52,11 @@ struct NodeRecord {
 }
 
 /// Requests the samples and prints them.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     // The given address may be the only one that is reachable from here.
     let first: BadRecordsResponse = client.ask(PATH, arguments.timeout).await?;

@@ -6,6 +6,7 @@ use crate::process::{quoted, tell};
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Filter, Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::{hints, notes};
+use crate::runtime::block_on;
 use crate::signals::Signals;
 use hourmark_client::Download;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
@@ -69,7 +70,11 @@ impl Arguments {
 }
 
 /// Asks, and writes the answer as it comes.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { range, selection, app, filter, .. } = arguments;
     let path = arguments.file.as_deref().filter(|path| *path != Path::new("-"));
     let format = arguments.format.as_deref().map_or_else(|| format_of(path), Ok)?;

@@ -6,6 +6,7 @@ use crate::failure::Outcome;
 use crate::output;
 use crate::output::json;
 use crate::process::tell;
+use crate::runtime::block_on;
 use hourmark_api::{JoinTokenRequest, JoinTokenResponse, TokensRevoked};
 use hourmark_client::Method;
 use std::time::Duration;
@@ -45,7 +46,11 @@ pub struct Arguments {
 }
 
 /// Makes a token, or revokes all.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let (client, path) = (arguments.connection.client()?, "/v1/join-tokens");
     if arguments.revoke {
         let TokensRevoked { revoked } = client.change(Method::Delete, path, arguments.timeout).await?;

@@ -7,6 +7,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use cluster::Secret;
 use cluster::environment::SystemEntropy;
 use hourmark_api::{KeyChange, KeyRequest, KeysResponse};
@@ -126,7 +127,11 @@ fn size(text: &str) -> Result<u64, &'static str> {
 }
 
 /// Does what the subcommand says.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     match &arguments.action {
         Action::Create(create) => create.run().await,
         Action::List(list) => list.run().await,

@@ -1,4 +1,6 @@
 //! The subcommands, one module each. Each has its `Arguments` and a function that runs it.
+//!
+//! These functions are not `async`: a future is compiled in the crate that polls it, and the binary crate builds last, on one core.
 
 pub mod apps;
 pub mod audit;

@@ -6,6 +6,7 @@ use crate::confirm;
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::process::{quoted, tell};
+use crate::runtime::block_on;
 use hourmark_api::{NodeChange, NodeState};
 use hourmark_client::{Client, Method};
 use std::io::IsTerminal as _;
@@ -78,7 +79,11 @@ pub struct RemoveArguments {
 }
 
 /// Drains a node and prints how many partitions it still holds.
-pub async fn drain(arguments: &DrainArguments) -> Outcome {
+pub fn drain(arguments: &DrainArguments) -> Outcome {
+    block_on(drain_node(arguments))
+}
+
+async fn drain_node(arguments: &DrainArguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
     let node = find(&view, &arguments.node)?;
@@ -92,7 +97,11 @@ pub async fn drain(arguments: &DrainArguments) -> Outcome {
 }
 
 /// Removes a node.
-pub async fn remove(arguments: &RemoveArguments) -> Outcome {
+pub fn remove(arguments: &RemoveArguments) -> Outcome {
+    block_on(remove_node(arguments))
+}
+
+async fn remove_node(arguments: &RemoveArguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, ANSWER_TIMEOUT).await?;
     let node = find_replaced(&view, &arguments.node).map_or_else(|| find(&view, &arguments.node), Ok)?;

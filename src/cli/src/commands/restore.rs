@@ -5,6 +5,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::Output;
 use crate::process::tell;
+use crate::runtime::block_on;
 use crate::signals::Signals;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_backup::{Error, choose, restore};
@@ -47,7 +48,11 @@ pub struct Arguments {
 }
 
 /// Restores the backup, and prints its summary and what the user has to do next.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let cluster = Online::new(&arguments.connection, arguments.timeout)?;
     let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout);
     let name = choose(&context, arguments.backup.as_deref()).await.map_err(backups::failure)?;

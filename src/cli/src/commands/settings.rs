@@ -6,6 +6,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use clap::ArgGroup;
 use hourmark_api::{ChangeableSettings, SettingsUpdate};
 use hourmark_client::Method;
@@ -71,7 +72,11 @@ pub struct Arguments {
 }
 
 /// Changes the settings if that is asked for, and prints them.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     let current: ChangeableSettings = client.ask("/v1/settings?minutes=true", confirmation.timeout).await?;
     let Some(settings) = arguments.changed(current.clone())? else {

@@ -7,6 +7,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{self, Format, Output, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use crate::source_view;
 use clap::ValueHint;
 use hourmark_api::{SaslRequest, SourceChange, SourceRequest, SourceStart, SourceStatus, SourcesResponse};
@@ -154,7 +155,11 @@ struct Resume {
 }
 
 /// Runs the subcommand.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     match &arguments.action {
         Action::Add(add) => add.run().await,
         Action::List(list) => list.run().await,

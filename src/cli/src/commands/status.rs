@@ -5,6 +5,7 @@ use crate::connection::{Connection, timeout};
 use crate::escape::escaped_lines;
 use crate::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
 use crate::output::{Format, Output, Table, json};
+use crate::runtime::block_on;
 use crate::{cluster_view, output, source_view};
 use futures::future::{join, join_all};
 use hourmark_api::{NodeState, SourceStatus, SourceStatuses};
@@ -55,7 +56,11 @@ pub struct Arguments {
 }
 
 /// Asks and prints the answer.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let client = arguments.connection.client()?;
     let view = cluster_view::fetch(&client, arguments.timeout).await?;
     let format = arguments.output.format();

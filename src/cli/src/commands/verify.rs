@@ -7,6 +7,7 @@ use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use crate::{cluster_view, output};
 use futures::future::join_all;
 use hourmark_api::{Digest, DigestResponse};
@@ -97,7 +98,11 @@ enum Finding {
 
 /// Asks every node until all replicas of each partition are at the same offset, and prints the verdicts. With a
 /// target, checks a backup instead.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     if let Some(target) = &arguments.target {
         return verify_backup(arguments, target).await;
     }

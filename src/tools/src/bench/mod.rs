@@ -33,10 +33,17 @@ use arguments::Command;
 use cluster::environment::{Entropy as _, SystemEntropy};
 use hourmark_cli::failure::{Exit, Failure, Outcome};
 use hourmark_cli::output;
+use hourmark_cli::runtime::block_on_runtime;
 use spawn::Cluster;
+use tokio::runtime::Builder;
 
 /// Runs the benchmark that the arguments ask for.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    // One task drives all connections, so one thread avoids that threads wake each other.
+    block_on_runtime(&mut Builder::new_current_thread(), execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     match &arguments.command {
         Some(Command::Query(questions)) => query::run(questions).await,
         Some(Command::Local(local)) => local::run(local).await,

@@ -17,6 +17,7 @@ pub use fleet::{Event, Fleet};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::process::tell;
+use crate::runtime::block_on;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -76,7 +77,11 @@ pub struct Arguments {
 }
 
 /// Runs the cluster until the user ends it.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let directory = Directory::open(arguments.data_dir.as_deref(), arguments.nodes)?;
     let plans: Vec<_> = (1..=arguments.nodes).map(|number| plan(arguments, &directory, number)).collect();
     let (outcome, left) = run_in(arguments, &directory, &plans).await;

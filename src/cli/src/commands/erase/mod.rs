@@ -9,6 +9,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::output::{Format, Output, Table, json};
 use crate::process::tell;
+use crate::runtime::block_on;
 use clap::ArgGroup;
 use file::FileHours;
 use hourmark_api::{AppRange, EraseRequest, EraseResponse};
@@ -88,7 +89,11 @@ enum Request {
 }
 
 /// Counts, asks, erases, and prints how much went.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let (client, confirmation) = (arguments.connection.client()?, &arguments.confirmation);
     let (requests, file_events) = arguments.requests()?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);

@@ -14,6 +14,7 @@ use crate::process::tell;
 use crate::queries::client::{QueryClient, QueryFlags};
 use crate::queries::flags::{Compare, Filter, Measures, Range};
 use crate::queries::{hints, notes};
+use crate::runtime::block_on;
 use show::View;
 
 /// Show an app's response times and errors over time
@@ -67,7 +68,11 @@ pub struct Arguments {
 }
 
 /// Asks and prints the answer.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { app, range, filter, .. } = arguments;
     if app.is_empty() {
         return Err(Failure::new(Exit::Usage, "the app name is empty; run `hourmark apps` to list the apps"));

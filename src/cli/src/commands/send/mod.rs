@@ -44,6 +44,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
 use crate::output::Output;
 use crate::process::{cores, quoted, tell};
+use crate::runtime::block_on;
 use crate::signals::Signals;
 use bytes::Bytes;
 use chunk::LARGE_BODY_BYTES;
@@ -176,7 +177,11 @@ fn producer(text: &str) -> Result<ProducerId, String> {
 }
 
 /// Sends all inputs and prints the totals.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     arguments.check()?;
     let stdin = [PathBuf::from("-")];
     let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };

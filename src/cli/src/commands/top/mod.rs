@@ -13,6 +13,7 @@ use crate::process::tell;
 use crate::queries::client::{QueryClient, QueryFlags, unreadable};
 use crate::queries::flags::{Compare, Filter, Measures, Parameters, Range, Selection, as_flags};
 use crate::queries::{hints, notes};
+use crate::runtime::block_on;
 use serde_json::value::RawValue;
 use show::{Top, View};
 use std::convert::Infallible;
@@ -113,7 +114,11 @@ impl Arguments {
 }
 
 /// Asks and prints the answer.
-pub async fn run(arguments: &Arguments) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
+    block_on(execute(arguments))
+}
+
+async fn execute(arguments: &Arguments) -> Outcome {
     let Arguments { by, compare, limit, range, selection, app, filter, .. } = arguments;
     let (asker, clock) = (QueryClient::new(&arguments.asking)?, range.clock());
     let (format, screen) = (arguments.output.format(), Screen::of_stdout());
