@@ -36,7 +36,7 @@ fn module_of(file: &str) -> Option<Module> {
 }
 
 /// Expands `a::{b, c::{d, e}}` to `a::b`, `a::c::d` and `a::c::e`. Also returns some of their prefixes.
-fn expand(tree: &str) -> Vec<String> {
+pub fn expand(tree: &str) -> Vec<String> {
     let mut prefixes = vec![String::new()];
     let mut paths = Vec::new();
     for piece in tree.split_inclusive(['{', '}', ',']) {

@@ -5,6 +5,7 @@
 mod dependencies;
 mod imports;
 mod links;
+mod reexports;
 mod released_interface;
 mod released_patterns;
 
