@@ -107,6 +107,19 @@ class Cluster:
                 raise SystemExit(f"the cluster did not reach feature level {level}: check that {BINARY} supports it")
             time.sleep(0.1)
 
+    def wait_highest_level(self) -> int:
+        """Waits until a cluster of one version uses all features of that version, and returns their level."""
+        deadline = time.monotonic() + 60
+        # 0.1.0 reports no levels.
+        while "feature_level" in (view := self.result("/v1/cluster")):
+            if level := max(node.get("feature_level") or 0 for node in view["nodes"]):
+                self.wait_level(level)
+                return level
+            if time.monotonic() > deadline:
+                raise SystemExit(f"no node reports its feature level: {view}")
+            time.sleep(0.1)
+        return 1
+
     def is_whole(self, count):
         status, body = self.ask("/v1/cluster")
         alive = sum(node["alive"] for node in body["nodes"])
