@@ -101,6 +101,11 @@ fn stored_rollups_are_written_as_they_were_read() {
 }
 
 #[test]
+fn segments_are_rejected_or_keep_their_checksum() {
+    holds("segment", fuzz::segment::check);
+}
+
+#[test]
 fn a_snapshot_is_refused_or_installed_whole() {
     holds("snapshot", fuzz::snapshot::check);
 }

@@ -8,7 +8,7 @@ use crate::log::Activity;
 use crate::membership::command::{Command, Confidential, Outcome};
 use crate::membership::machine;
 use crate::node::Node;
-use crate::partition::{AppendError, Appended, Replica};
+use crate::partition::{AppendError, Appended, Priority, Replica};
 use crate::router::{CallError, Target};
 use crate::startup;
 use crate::status::Status;
@@ -186,6 +186,17 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<Appended, AppendError> {
         self.node.append(partition.into(), payload, deadline).await
+    }
+
+    /// Like [`Cluster::append`], for a writer that can be slowed down. The entry waits for as long as the leader's reader is too far
+    /// behind ([`Replica::bound_lag`]), and other entries overtake it.
+    pub async fn append_bulk(
+        &self,
+        partition: PartitionId,
+        payload: Bytes,
+        deadline: Instant,
+    ) -> Result<Appended, AppendError> {
+        self.node.append_with(partition.into(), Priority::Bulk, payload, deadline).await
     }
 
     /// How often an entry was appended again since the start, because it was unknown whether it had arrived.

@@ -89,7 +89,8 @@ pub struct Config {
     /// Largest payload of one append in bytes. Default 13 MiB, which is also the largest: frames and records have
     /// room for that.
     pub payload_bytes_max: usize,
-    /// Bytes of appends under way per partition at its leader; further ones wait. Default 64 MiB.
+    /// Bytes of appends under way per partition at its leader; further ones wait. Bulk appends and other appends each have this limit.
+    /// Default 64 MiB.
     pub append_bytes_in_flight_max: usize,
     /// Entries that the log keeps although the state machine holds them durably, so that a follower that was away for a moment
     /// needs no snapshot. Default 128.

@@ -7,7 +7,7 @@
 //! A leader that falls silent does not say so. What waits for it is sent to the next one as soon as this node knows of that.
 
 use crate::node::Node;
-use crate::partition::{AppendError, Appended, Rejection};
+use crate::partition::{AppendError, Appended, Priority, Rejection};
 use crate::transport::{CallError as TransportError, Lane, Reply, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
@@ -63,8 +63,9 @@ pub enum CallError {
 struct Forward {
     /// How long the receiver may take.
     budget_ms: u32,
-    /// For calls: only if the receiver leads.
-    at_leader: bool,
+    /// For a call: whether the receiver may serve it only as the leader. For an append: whether it has [`Priority::Live`]. Nodes
+    /// that know no priorities always set the flag for appends, and ignore it when they receive one.
+    flag: bool,
 }
 
 /// Envelope of the answer; the payload is the message's body.
@@ -90,8 +91,19 @@ enum Attempt<T> {
 }
 
 impl Node {
-    /// Appends at the group's leader, wherever it is.
+    /// Appends at the group's leader, wherever it is, with [`Priority::Live`].
     pub async fn append(&self, group: GroupId, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
+        self.append_with(group, Priority::Live, payload, deadline).await
+    }
+
+    /// Appends at the group's leader, wherever it is.
+    pub async fn append_with(
+        &self,
+        group: GroupId,
+        priority: Priority,
+        payload: Bytes,
+        deadline: Instant,
+    ) -> Result<Appended, AppendError> {
         if payload.len() > self.context.payload_bytes_max() {
             return Err(AppendError::TooLarge);
         }
@@ -101,11 +113,11 @@ impl Node {
         loop {
             let attempt = match hint.take().or_else(|| self.leader_of(group)) {
                 Some(leader) if leader == self.id() => {
-                    let append = self.append_as_leader(group, payload.clone(), deadline);
+                    let append = self.append_as_leader(group, priority, payload.clone(), deadline);
                     self.while_leading(group, leader, append).await?
                 }
                 Some(leader) => {
-                    let append = self.append_at(leader, group, payload.clone(), deadline);
+                    let append = self.append_at(leader, group, priority, payload.clone(), deadline);
                     self.while_leading(group, leader, append).await?
                 }
                 None => Attempt::Elsewhere(None),
@@ -159,12 +171,13 @@ impl Node {
     async fn append_as_leader(
         &self,
         group: GroupId,
+        priority: Priority,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Attempt<Appended>, AppendError> {
         let Some(replica) = self.replica_of(group) else { return Ok(Attempt::Elsewhere(None)) };
         // A leader that is cut off does not know it, and would wait for its majority until the deadline.
-        match replica.append_here(None, payload, deadline.min(Instant::now() + ATTEMPT_MAX)).await {
+        match replica.append_here(None, priority, payload, deadline.min(Instant::now() + ATTEMPT_MAX)).await {
             Ok(appended) => Ok(Attempt::Done(appended)),
             Err(Rejection::NotLeader(leader)) => Ok(Attempt::Elsewhere(leader)),
             Err(Rejection::Failed(AppendError::Unavailable | AppendError::Deadline)) => Ok(Attempt::Again),
@@ -176,10 +189,12 @@ impl Node {
         &self,
         leader: NodeId,
         group: GroupId,
+        priority: Priority,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Attempt<Appended>, AppendError> {
-        let (answer, body) = match self.forward(message::FORWARD, leader, group, true, payload, deadline).await {
+        let is_live = priority == Priority::Live;
+        let (answer, body) = match self.forward(message::FORWARD, leader, group, is_live, payload, deadline).await {
             Ok(answer) => answer,
             Err(TransportError::TooLarge { .. }) => return Err(AppendError::TooLarge),
             Err(error) => {
@@ -282,12 +297,12 @@ impl Node {
         kind: u8,
         to: NodeId,
         group: GroupId,
-        at_leader: bool,
+        flag: bool,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<(Forwarded, Bytes), TransportError> {
         let budget = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_MAX);
-        let forward = Forward { budget_ms: budget.as_millis() as u32, at_leader };
+        let forward = Forward { budget_ms: budget.as_millis() as u32, flag };
         // Calls must not wait behind bulk data; their answers are seldom large.
         let lane = if kind == message::CALL { Lane::Control } else { Lane::Bulk };
         let request = Request { kind, group, header: envelope::encode(&forward), body: vec![payload] };
@@ -301,16 +316,17 @@ impl Node {
         let Ok(forward) = envelope::decode::<Forward>(&request.header) else { return };
         let payload = request.body.into_iter().next().unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(forward.budget_ms.into());
+        let priority = if forward.flag { Priority::Live } else { Priority::Bulk };
         let (answer, body) = match (request.kind, request.group.partition()) {
             (message::CALL, Some(partition)) => {
-                let target = if forward.at_leader { Target::Leader } else { Target::Local };
+                let target = if forward.flag { Target::Leader } else { Target::Local };
                 match self.serve_here(partition, target, payload).await {
                     Attempt::Done(answer) => (Forwarded::Served, answer),
                     Attempt::Elsewhere(leader) => (Forwarded::NotLeader(leader), Bytes::new()),
                     Attempt::Again => (Forwarded::Unknown, Bytes::new()),
                 }
             }
-            _ => match self.append_as_leader(request.group, payload, deadline).await {
+            _ => match self.append_as_leader(request.group, priority, payload, deadline).await {
                 Ok(Attempt::Done(appended)) => (Forwarded::Appended(appended.offset), appended.answer),
                 Ok(Attempt::Elsewhere(leader)) => (Forwarded::NotLeader(leader), Bytes::new()),
                 Err(AppendError::DiskFull) => (Forwarded::DiskFull, Bytes::new()),

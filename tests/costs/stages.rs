@@ -5,6 +5,8 @@
 
 #![allow(clippy::print_stderr, reason = "a measuring tool that a person or a script always reads")]
 
+mod routes;
+
 use bytes::Bytes;
 use cluster::PartitionId;
 use hourmark::aggregate::{Watermark, WindowTable};
@@ -156,8 +158,12 @@ fn main() {
         Some("decode") => decode(rounds),
         Some("fold") => fold(rounds),
         Some("merge") => merge(rounds),
+        Some("routes-aggregate") => routes::aggregate(rounds),
+        Some("routes-merge") => routes::merge(rounds),
+        Some("routes-flush") => routes::flush(rounds),
+        Some("routes-scan") => routes::scan(rounds),
         _ => {
-            eprintln!("stages parse|details|encode|decode|fold|merge [ROUNDS]");
+            eprintln!("stages parse|details|encode|decode|fold|merge|routes-(aggregate|merge|flush|scan) [ROUNDS]");
             return;
         }
     }

@@ -1,8 +1,9 @@
-//! Data directories of earlier releases, with their responses. `tests/golden/data_directory.py` made them.
+//! Data directories of earlier releases, with their responses. `tests/golden/data_directory.py` made them, and
+//! `tests/golden/routes_directory.py` the one with routes.
 
 use crate::support::{Node, eventually, hourmark, single};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,7 +13,13 @@ use tempfile::TempDir;
 /// The fields that responses gained with errors.
 const ERROR_FIELDS: [&str; 4] = ["error_count", "error_rate", "outcome_count", "statuses"];
 
-/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`.
+/// The last release that stored routes and minutes in sled. Its events are in the year 2200, so their minutes do not expire.
+const BEFORE_SEGMENTS: &str = "3dcaa15a";
+
+/// What a node logs when it begins to convert a partition of that release.
+const CONVERTING: &str = "converting stored routes and minutes to segments";
+
+/// Returns a directory with `data`, `answers.json` and `request-0.ndjson`. That of [`BEFORE_SEGMENTS`] also has `backup`.
 fn unpack(version: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let archive = File::open(format!("{}/tests/golden/data-{version}.tar.zst", env!("CARGO_MANIFEST_DIR"))).unwrap();
@@ -179,5 +186,107 @@ fn old_directories_are_backed_up_without_a_change_and_restore_their_numbers() {
             assert_eq!(comparable(&without_errors(&node.query(path))), comparable(expected), "{version}: {path}");
         }
         assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
+    }
+}
+
+/// Returns the sorted lines of an export, whose rows have no order. Exports are chunked, which `Node::get` does not decode.
+fn export_lines(node: &Node, path: &str) -> Value {
+    let url = format!("http://{}{path}", node.http);
+    let arguments = ["--disable", "--silent", "--fail", "--noproxy", "*", "--write-out", "%{stderr}%{http_code}"];
+    let output = eventually(path, || {
+        let output = Command::new("curl").args(arguments).arg(&url).output().unwrap();
+        (output.stderr != b"503").then_some(output)
+    });
+    assert!(output.status.success(), "{path}: {output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines.sort_unstable();
+    json!(lines)
+}
+
+/// Asserts that a node has everything of the [`BEFORE_SEGMENTS`] fixture in `directory`: its responses, its source and its producer.
+fn check_routes_and_minutes(node: &Node, directory: &Path) {
+    let read = |name| std::fs::read_to_string(directory.join(name)).unwrap();
+    let responses: BTreeMap<String, Value> = serde_json::from_str(&read("answers.json")).unwrap();
+    assert!(responses.len() > 50);
+    for (path, expected) in &responses {
+        let mut response = if path.starts_with("/v1/export") { export_lines(node, path) } else { node.query(path) };
+        if path.starts_with("/v1/settings") {
+            // Each cluster counts its own changes of the settings.
+            response.as_object_mut().unwrap().remove("revision");
+        }
+        assert_eq!(response, *expected, "{path}");
+    }
+
+    let sources = node.query("/v1/sources");
+    let source = &sources["sources"][0];
+    assert_eq!(json!([source["name"], source["state"]]), json!(["requests", "paused"]));
+    let offsets = source["partitions"].as_array().unwrap().iter().map(|one| one["offset"].as_u64().unwrap());
+    assert_eq!(offsets.sum::<u64>(), 200);
+    assert_eq!(node.post_surely("golden", 0, &read("request-0.ndjson")).body["accepted"], 0);
+    let verified = hourmark(&["verify", "--server", &node.http, "--timeout", "120s"]);
+    assert!(verified.status.success(), "{verified:?}");
+}
+
+/// Returns the files in the `segments` directory, which may not exist yet.
+fn segment_files(data: &Path) -> BTreeSet<PathBuf> {
+    data.join("segments").read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+#[test]
+fn a_directory_from_before_segments_is_converted_once_and_keeps_its_responses() {
+    let directory = unpack(BEFORE_SEGMENTS);
+    let data = directory.path().join("data");
+    let mut node = Node::moved(&data);
+    node.start();
+    check_routes_and_minutes(&node, directory.path());
+    let conversions = node.told().matches(CONVERTING).count();
+    assert!(conversions > 0);
+    assert!(!segment_files(&data).is_empty());
+
+    for signal in ["KILL", "TERM"] {
+        node.signal(signal);
+        node.start();
+        check_routes_and_minutes(&node, directory.path());
+    }
+    assert_eq!(node.told().matches(CONVERTING).count(), conversions);
+}
+
+#[test]
+fn a_conversion_to_segments_that_is_killed_repeatedly_keeps_the_responses() {
+    // A kill that comes late hits another moment of the start, after which the responses must be equal too.
+    for new_files in 0..4 {
+        let directory = unpack(BEFORE_SEGMENTS);
+        let data = directory.path().join("data");
+        let mut node = Node::moved(&data);
+        for _ in 0..4 {
+            let before = segment_files(&data);
+            node.kill_while_starting(|log| {
+                log.contains(CONVERTING) && segment_files(&data).difference(&before).count() >= new_files
+            });
+        }
+        node.start();
+        check_routes_and_minutes(&node, directory.path());
+        assert!(node.told().contains(CONVERTING));
+    }
+}
+
+#[test]
+fn backups_from_before_segments_restore_their_responses() {
+    let directory = unpack(BEFORE_SEGMENTS);
+    let [data, by_old_release, of_old_directory] =
+        ["data", "backup", "offline-backup"].map(|name| directory.path().join(name).display().to_string());
+    let before = fingerprints(Path::new(&data));
+    let backed_up = hourmark(&["backup", "--from-data-dir", &data, &of_old_directory]);
+    assert!(backed_up.status.success(), "{backed_up:?}");
+    assert_eq!(fingerprints(Path::new(&data)), before);
+
+    for backup in [by_old_release, of_old_directory] {
+        let cluster = single(&["--partitions", "2"]);
+        let node = &cluster.nodes[0];
+        node.wait_for_breakdowns();
+        let restored = hourmark(&["restore", &backup, "--server", &node.http]);
+        assert!(restored.status.success(), "{backup}: {restored:?}");
+        check_routes_and_minutes(node, directory.path());
     }
 }

@@ -20,7 +20,7 @@ mod secret;
 mod state_machine;
 
 pub use ids::{ClusterId, GroupId, LogPosition, NodeId, Offset, PartitionId, Term};
-pub use limits::{PAYLOAD_BYTES_MAX, PROTECTION_LEVEL};
+pub use limits::{LIVE_BYTES_MAX, PAYLOAD_BYTES_MAX, PROTECTION_LEVEL};
 pub use node_state::NodeState;
 pub use secret::{Secret, SecretHash};
 pub use state_machine::{

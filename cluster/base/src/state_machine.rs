@@ -140,6 +140,11 @@ pub struct Snapshot {
 pub trait SnapshotChunks: Send + Sync + 'static {
     /// The next chunk, or `None` after the last.
     async fn next(&mut self) -> io::Result<Option<Bytes>>;
+
+    /// Returns the feature level that a node needs to install it. A leader does not send it to an older node, which would stop.
+    fn feature_level(&self) -> u16 {
+        1
+    }
 }
 
 /// Upper bound of one snapshot chunk in bytes: large enough to stream at disk speed, small enough that appends

@@ -1,11 +1,11 @@
 //! Appending at the leader: payloads and bytes under way are bounded, and appends are refused early when the disk is full.
 
 use super::replica::{CREDIT_BYTES, Replica};
-use super::rounds::Proposal;
+use super::rounds::{Priority, Proposal};
 use crate::log::Space;
 use crate::raft::{WriteError, Written};
 use bytes::Bytes;
-use cluster_base::{NodeId, Offset, Term};
+use cluster_base::{LIVE_BYTES_MAX, NodeId, Offset, Term};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -60,17 +60,18 @@ impl Replica {
     /// On a full disk this is accepted for longer than clients' appends, as long as the largest entry is sure to fit: checkpoints
     /// are what lets the log shrink again.
     pub async fn propose(&self, term: Term, payload: Bytes, deadline: Instant) -> Result<Appended, AppendError> {
-        self.append_here(Some(term), payload, deadline).await.map_err(|refusal| match refusal {
+        self.append_here(Some(term), Priority::Live, payload, deadline).await.map_err(|refusal| match refusal {
             Rejection::NotLeader(_) => AppendError::NotLeading,
             Rejection::Failed(error) => error,
         })
     }
 
     /// Appends as the leader, of `term` if given. Waits while too many bytes are under way, and while the leader may not write at
-    /// the moment.
+    /// the moment. An entry of more than [`LIVE_BYTES_MAX`] is a bulk append, whatever `priority` says.
     pub(crate) async fn append_here(
         &self,
         term: Option<Term>,
+        priority: Priority,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Appended, Rejection> {
@@ -81,6 +82,7 @@ impl Replica {
         if !self.inner.machine.admits(&payload) {
             return Err(Rejection::Failed(AppendError::NotAdmitted));
         }
+        let priority = if payload.len() > LIVE_BYTES_MAX { Priority::Bulk } else { priority };
         loop {
             let has_room = match term {
                 Some(_) => context.log.space() != Space::Full,
@@ -89,7 +91,7 @@ impl Replica {
             if !has_room {
                 return Err(Rejection::Failed(AppendError::DiskFull));
             }
-            match self.submit(term, payload.clone(), deadline).await? {
+            match self.submit(term, priority, payload.clone(), deadline).await? {
                 Ok(written) => return Ok(Appended { offset: written.offset, answer: written.answer }),
                 Err(WriteError::NotLeader(leader)) => return Err(Rejection::NotLeader(leader)),
                 Err(WriteError::Unknown | WriteError::Stopped) => {
@@ -110,20 +112,25 @@ impl Replica {
     async fn submit(
         &self,
         term: Option<Term>,
+        priority: Priority,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Result<Written, WriteError>, Rejection> {
         let units = u32::try_from(payload.len() / CREDIT_BYTES + 1).expect("a payload has at most 13 MiB");
         // Clients' entries may be waiting for this leader's own, which come one at a time: so those need no credit.
         let units = if term.is_some() { 0 } else { units };
-        let credit = timeout_at(deadline, self.inner.credit.clone().acquire_many_owned(units)).await;
+        let credit = match priority {
+            Priority::Live => &self.inner.live_credit,
+            Priority::Bulk => &self.inner.bulk_credit,
+        };
+        let credit = timeout_at(deadline, credit.clone().acquire_many_owned(units)).await;
         let credit = credit.map_err(|_| Rejection::Failed(AppendError::Deadline))?;
         let credit = credit.expect("the semaphore is never closed");
         let (done, receiver) = oneshot::channel();
         match term {
             None => {
                 // Fails only if the replica is closed; then `done` is dropped and the caller notices.
-                let _ = self.inner.proposals.send(Proposal { payload, credit, done });
+                let _ = self.inner.proposals.send(Proposal { payload, priority, credit, done });
             }
             Some(term) => {
                 let inner = self.inner.clone();

@@ -1,88 +1,140 @@
-//! How far the log's reader on the leader is behind, and when appends have to wait for it. Pure.
+//! How far the log's reader on the leader is behind, and which appends have to wait for it. Pure.
 //!
-//! The aggregator reads the log on the leader, and shares its cores with everything that appends. Without a bound it falls behind
-//! for seconds while clients write as fast as they can, and queries for what was just written wait as long.
-//! So appends keep close to it while queries come. At other times they may run ahead for a burst, but not for a whole import.
+//! Queries wait until the reader has read everything that was acknowledged before them, so this backlog must be short. Its limit is
+//! what the reader has read in the last [`WINDOW`]: the cost of a byte varies too much for a fixed size.
+//!
+//! - Bulk appends wait while the backlog exceeds the limit, however long that takes. While queries arrive, their limit is much lower.
+//! - Live appends count only their own bytes against the limit, so bulk appends never make them wait. Above the limit they slow down,
+//!   but never stop.
 
 use cluster_base::{Offset, ReaderPosition};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Rounds wait while the reader has more bytes of the log than this before it: some 20,000 events, or about a millisecond of work.
-const BYTES_MAX: usize = 256 << 10;
-/// The same, including what is on its way into the log. Larger than [`BYTES_MAX`], because rounds have to follow each other
-/// closely.
-const BYTES_WITH_UNDER_WAY_MAX: usize = 1 << 20;
-const _: () = assert!(BYTES_MAX < BYTES_WITH_UNDER_WAY_MAX);
-/// While nobody waits for the reader, it may be this much time of appending behind.
-const BURST: Duration = Duration::from_secs(3);
-/// Appends go on at this many bytes a second however far the reader is behind, so one that hangs does not stop them. A reader with
-/// a tenth of a core is faster.
+/// The backlog may be as large as what the reader has read in this time. Half of the second that a query should wait at most, because
+/// live appends can add as much again.
+const WINDOW: Duration = Duration::from_millis(500);
+/// The reader's progress is remembered in steps of this length, which bounds their number.
+const STEP: Duration = Duration::from_millis(20);
+/// The limit while the reader has read less than this, as after a quiet time: some 150,000 events, or two rounds of the largest size.
+const LIMIT_BYTES_MIN: usize = 2 << 20;
+/// While queries arrive, bulk appends wait if the log has more unread bytes than this: some 20,000 events.
+const AWAITED_BYTES_MAX: usize = 256 << 10;
+/// The same, including rounds in flight. Larger than [`AWAITED_BYTES_MAX`], because rounds have to follow each other closely.
+const AWAITED_WITH_IN_FLIGHT_BYTES_MAX: usize = 1 << 20;
+const _: () = assert!(AWAITED_BYTES_MAX < AWAITED_WITH_IN_FLIGHT_BYTES_MAX);
+const _: () = assert!(AWAITED_WITH_IN_FLIGHT_BYTES_MAX < LIMIT_BYTES_MIN);
+/// Live appends continue at this many bytes a second however far the reader is behind, so a reader that hangs does not stop them. A
+/// reader with a tenth of a core is faster.
 const TRICKLE_BYTES: f64 = (128 << 10) as f64;
 /// The time between two rounds then, at least and at most. The longest is below the time after which entries are sent again.
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_millis(1500);
 /// Most rounds that are remembered one by one; further ones are added to the last.
 const ROUNDS_MAX: usize = 1024;
 
-/// What the reader has not read yet.
+/// The bytes of some entries.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Size {
+    pub total: usize,
+    /// The share of live appends in `total`.
+    pub live: usize,
+}
+
+impl Size {
+    fn add(&mut self, other: Size) {
+        self.total += other.total;
+        self.live += other.live;
+    }
+
+    fn subtract(&mut self, other: Size) {
+        self.total -= other.total;
+        self.live -= other.live;
+    }
+}
+
+/// What the reader has not read yet, and how fast it reads.
 #[derive(Default)]
 pub(super) struct Lag {
     reader: ReaderPosition,
-    /// Bytes of rounds that have begun and are not done.
-    under_way: usize,
-    /// Rounds that are done: the last offset and the bytes of each, and when the newest round had begun by then.
-    rounds: VecDeque<(Offset, usize, Option<Instant>)>,
-    /// Their bytes together.
-    bytes: usize,
-    /// When the last round began.
-    began: Option<Instant>,
-    /// Its bytes.
-    began_bytes: usize,
+    /// Rounds that have begun and are not done.
+    in_flight: Size,
+    /// Rounds that are done and not read, each with its last offset.
+    rounds: VecDeque<(Offset, Size)>,
+    /// The sum of `rounds`.
+    unread: Size,
+    /// The start of each recent [`STEP`], and the bytes that the reader has read in it. Oldest first.
+    steps: VecDeque<(Instant, usize)>,
+    /// When the pause after the last round with live appends ends. It applies only above the limit.
+    trickle_at: Option<Instant>,
 }
 
 impl Lag {
-    /// A round of so many bytes begins.
-    pub fn begin(&mut self, bytes: usize, now: Instant) {
-        self.under_way += bytes;
-        (self.began, self.began_bytes) = (Some(now), bytes);
+    /// Records that a round begins.
+    pub fn begin(&mut self, size: Size, now: Instant) {
+        self.in_flight.add(size);
+        if size.live > 0 {
+            let pause = Duration::from_secs_f64(size.live as f64 / TRICKLE_BYTES);
+            self.trickle_at = Some(now + pause.clamp(PAUSE_MIN, PAUSE_MAX));
+        }
     }
 
-    /// A round of so many bytes is done. `last` is its last entry in the log. Without one, this node does not lead any more, and
-    /// nobody reads here.
-    pub fn finished(&mut self, last: Option<Offset>, bytes: usize) {
-        self.under_way -= bytes;
-        let Some(last) = last else {
+    /// Records that a round is done. `last` is its last entry in the log, if any was appended.
+    pub fn finished(&mut self, last: Option<Offset>, size: Size) {
+        self.in_flight.subtract(size);
+        let Some(last) = last else { return };
+        self.unread.add(size);
+        if self.rounds.len() < ROUNDS_MAX {
+            self.rounds.push_back((last, size));
+        } else if let Some((newest, newest_size)) = self.rounds.back_mut() {
+            *newest = last.max(*newest);
+            newest_size.add(size);
+        }
+    }
+
+    /// Records the reader's position. The bytes that it has passed count as read at `now`.
+    pub fn reader_at(&mut self, reader: ReaderPosition, now: Instant) {
+        self.reader = reader;
+        while self.steps.pop_front_if(|(start, _)| now - *start >= WINDOW).is_some() {}
+        let Some(offset) = reader.offset else {
             self.rounds.clear();
-            self.bytes = 0;
+            self.unread = Size::default();
             return;
         };
-        self.bytes += bytes;
-        if self.rounds.len() < ROUNDS_MAX {
-            self.rounds.push_back((last, bytes, self.began));
-        } else if let Some(newest) = self.rounds.back_mut() {
-            *newest = (last.max(newest.0), newest.1 + bytes, newest.2);
+        while let Some((_, size)) = self.rounds.pop_front_if(|(last, _)| *last <= offset) {
+            self.unread.subtract(size);
+            match self.steps.back_mut() {
+                Some((start, bytes)) if now - *start < STEP => *bytes += size.total,
+                _ => self.steps.push_back((now, size.total)),
+            }
         }
     }
 
-    /// The reader has come this far.
-    pub fn reader_at(&mut self, reader: ReaderPosition) {
-        self.reader = reader;
-        while let Some((_, bytes, _)) =
-            self.rounds.pop_front_if(|(last, ..)| reader.offset.is_none_or(|read| *last <= read))
-        {
-            self.bytes -= bytes;
-        }
+    /// Whether [`Lag::reader_at`] must be called as soon as the reader moves. A smaller backlog neither holds appends, nor distorts the
+    /// reader's speed if its end is noticed late.
+    pub fn needs_reader_updates(&self) -> bool {
+        self.unread.total + self.in_flight.total > AWAITED_BYTES_MAX
     }
 
-    /// The time before which no round may begin, unless the reader catches up.
-    pub fn holds_until(&self) -> Option<Instant> {
-        let is_far = self.bytes > BYTES_MAX || self.bytes + self.under_way > BYTES_WITH_UNDER_WAY_MAX;
-        let began = self.began.filter(|_| is_far && self.reader.offset.is_some())?;
-        let is_burst_over = self.rounds.front().and_then(|(.., at)| *at).is_some_and(|oldest| began - oldest > BURST);
-        let pause = Duration::from_secs_f64(self.began_bytes as f64 / TRICKLE_BYTES).clamp(PAUSE, PAUSE_MAX);
-        (self.reader.is_awaited || is_burst_over).then(|| began + pause)
+    /// Whether bulk appends have to wait for the reader.
+    pub fn holds_bulk(&self) -> bool {
+        let backlog = self.unread.total + self.in_flight.total;
+        if self.reader.is_awaited && self.reader.offset.is_some() {
+            return self.unread.total > AWAITED_BYTES_MAX || backlog > AWAITED_WITH_IN_FLIGHT_BYTES_MAX;
+        }
+        self.exceeds_limit(backlog)
+    }
+
+    /// The time until which live appends have to wait, unless the reader catches up. `None` if they need not wait at `now`.
+    pub fn holds_live_until(&self, now: Instant) -> Option<Instant> {
+        self.trickle_at.filter(|until| now < *until && self.exceeds_limit(self.unread.live + self.in_flight.live))
+    }
+
+    fn exceeds_limit(&self, bytes: usize) -> bool {
+        self.reader.offset.is_some()
+            && bytes > LIMIT_BYTES_MIN
+            && bytes > self.steps.iter().map(|(_, bytes)| bytes).sum()
     }
 }
 
@@ -90,79 +142,93 @@ impl Lag {
 mod tests {
     use super::*;
 
-    fn awaited(offset: u64) -> ReaderPosition {
-        ReaderPosition { offset: Some(Offset(offset)), is_awaited: true }
+    fn at(offset: u64) -> ReaderPosition {
+        ReaderPosition { offset: Some(Offset(offset)), is_awaited: false }
     }
 
-    /// A lag behind a reader at offset 0, with rounds of so many bytes done at 1, 2, and so on.
-    fn lag(rounds: &[usize], now: Instant) -> Lag {
+    fn awaited(offset: u64) -> ReaderPosition {
+        ReaderPosition { is_awaited: true, ..at(offset) }
+    }
+
+    fn bulk(bytes: usize) -> Size {
+        Size { total: bytes, live: 0 }
+    }
+
+    fn live(bytes: usize) -> Size {
+        Size { total: bytes, live: bytes }
+    }
+
+    /// A lag behind `reader`, with rounds that are done at offsets 1, 2, and so on.
+    fn lag(reader: ReaderPosition, rounds: &[Size], now: Instant) -> Lag {
         let mut lag = Lag::default();
-        lag.reader_at(awaited(0));
-        for (before, bytes) in rounds.iter().enumerate() {
-            lag.begin(*bytes, now);
-            lag.finished(Some(Offset(before as u64 + 1)), *bytes);
+        for (offset, size) in (1..).zip(rounds) {
+            lag.begin(*size, now);
+            lag.finished(Some(Offset(offset)), *size);
         }
+        lag.reader_at(reader, now);
         lag
     }
 
     #[test]
-    fn rounds_wait_while_much_is_before_the_reader_but_not_for_long() {
+    fn the_limit_is_what_the_reader_has_read_recently() {
         let now = Instant::now();
-        assert_eq!(lag(&[BYTES_MAX], now).holds_until(), None);
-        let mut lag = lag(&[BYTES_MAX, 1], now);
-        assert_eq!(lag.holds_until(), Some(now + PAUSE));
-        lag.reader_at(awaited(0));
-        assert_eq!(lag.holds_until(), Some(now + PAUSE));
-        lag.reader_at(awaited(1));
-        assert_eq!(lag.holds_until(), None);
+        assert!(!lag(at(0), &[bulk(LIMIT_BYTES_MIN)], now).holds_bulk());
+        assert!(lag(at(0), &[bulk(LIMIT_BYTES_MIN), live(1)], now).holds_bulk());
+        let rounds = [bulk(LIMIT_BYTES_MIN); 10];
+        assert!(lag(at(4), &rounds, now).holds_bulk());
+        let mut lag = lag(at(5), &rounds, now);
+        lag.reader_at(at(5), now + WINDOW - STEP);
+        assert!(!lag.holds_bulk());
+        lag.reader_at(at(5), now + WINDOW);
+        assert!(lag.holds_bulk(), "the reader has stalled");
     }
 
     #[test]
-    fn what_is_under_way_counts_until_it_is_done() {
+    fn bulk_appends_stay_close_to_the_reader_while_queries_arrive() {
         let now = Instant::now();
-        let mut lag = lag(&[], now);
-        lag.begin(BYTES_WITH_UNDER_WAY_MAX, now);
-        assert_eq!(lag.holds_until(), None);
-        lag.begin(1, now);
-        assert_eq!(lag.holds_until(), Some(now + PAUSE));
-        lag.finished(Some(Offset(1)), 1);
-        lag.finished(Some(Offset(2)), BYTES_WITH_UNDER_WAY_MAX);
-        lag.reader_at(awaited(2));
-        assert_eq!(lag.holds_until(), None);
+        let mut lag = lag(awaited(0), &[bulk(AWAITED_BYTES_MAX), bulk(1)], now);
+        assert!(lag.holds_bulk() && lag.needs_reader_updates());
+        lag.reader_at(awaited(2), now);
+        lag.begin(bulk(AWAITED_WITH_IN_FLIGHT_BYTES_MAX), now);
+        assert!(!lag.holds_bulk());
+        lag.begin(bulk(1), now);
+        assert!(lag.holds_bulk(), "rounds in flight count too");
+        lag.finished(None, bulk(1));
+        assert!(!lag.holds_bulk(), "a failed round leaves nothing to read");
     }
 
     #[test]
-    fn nothing_waits_where_nobody_asks_or_nobody_leads() {
+    fn live_appends_pause_only_for_their_own_backlog_and_longer_after_larger_rounds() {
         let now = Instant::now();
-        let mut unasked = lag(&[BYTES_MAX, BYTES_MAX], now);
-        unasked.reader_at(ReaderPosition { is_awaited: false, ..awaited(0) });
-        assert_eq!(unasked.holds_until(), None);
-        let mut deposed = lag(&[BYTES_MAX, BYTES_MAX], now);
-        deposed.begin(7, now);
-        deposed.finished(None, 7);
-        assert_eq!(deposed.holds_until(), None);
+        let mut lag = lag(awaited(0), &[bulk(100 * LIMIT_BYTES_MIN), live(LIMIT_BYTES_MIN)], now);
+        assert_eq!(lag.holds_live_until(now), None);
+        for (bytes, pause) in [(1, PAUSE_MIN), (128 << 10, Duration::from_secs(1)), (1 << 20, PAUSE_MAX)] {
+            lag.begin(live(bytes), now);
+            assert_eq!(lag.holds_live_until(now), Some(now + pause));
+            assert_eq!(lag.holds_live_until(now + pause), None);
+        }
+    }
+
+    #[test]
+    fn nothing_waits_without_a_reader() {
+        let now = Instant::now();
+        let mut lag = lag(ReaderPosition::default(), &[live(2 * LIMIT_BYTES_MIN)], now);
+        assert_eq!(lag.unread, Size::default());
+        lag.begin(live(2 * LIMIT_BYTES_MIN), now);
+        assert!(!lag.holds_bulk());
+        assert_eq!(lag.holds_live_until(now), None);
     }
 
     #[test]
     fn a_reader_that_hangs_costs_little_memory_and_is_forgiven_once_it_has_caught_up() {
-        let mut lag = lag(&[BYTES_MAX; 3 * ROUNDS_MAX], Instant::now());
+        let now = Instant::now();
+        let mut lag = lag(awaited(0), &[live(AWAITED_BYTES_MAX); 3 * ROUNDS_MAX], now);
         assert_eq!(lag.rounds.len(), ROUNDS_MAX);
         let last = 3 * ROUNDS_MAX as u64;
-        lag.reader_at(awaited(last - 1));
-        assert!(lag.holds_until().is_some());
-        lag.reader_at(awaited(last));
-        assert_eq!((lag.holds_until(), lag.bytes), (None, 0));
-    }
-
-    #[test]
-    fn an_import_waits_although_nobody_asks_and_the_longer_the_larger_its_rounds_are() {
-        let (mut lag, later) = (lag(&[BYTES_MAX; 9], Instant::now()), Instant::now() + 2 * BURST);
-        lag.reader_at(ReaderPosition { is_awaited: false, ..awaited(0) });
-        for (bytes, pause) in [(1, PAUSE), (128 << 10, Duration::from_secs(1)), (4 << 20, PAUSE_MAX)] {
-            lag.begin(bytes, later);
-            assert_eq!(lag.holds_until(), Some(later + pause));
-        }
-        lag.reader_at(ReaderPosition { is_awaited: false, ..awaited(9) });
-        assert_eq!(lag.holds_until(), None);
+        lag.reader_at(awaited(last - 1), now);
+        assert!(lag.holds_bulk());
+        lag.reader_at(awaited(last), now);
+        assert!(!lag.holds_bulk());
+        assert_eq!((lag.unread, lag.steps.len()), (Size::default(), 1));
     }
 }

@@ -20,4 +20,5 @@ pub(crate) use leaderships::Leaderships;
 pub use read_barrier::ReadError;
 pub(crate) use rebuild::{Donors, FetchError, fetch, has_lost_store};
 pub use replica::Replica;
+pub(crate) use rounds::Priority;
 pub(crate) use tail::committed;

@@ -46,8 +46,10 @@ pub(crate) struct Inner {
     pub(crate) group: Arc<Group>,
     pub(crate) machine: Arc<dyn StateMachine>,
     leaderships: Leaderships,
-    /// For entries that wait for Raft, in units of [`CREDIT_BYTES`].
-    pub(super) credit: Arc<Semaphore>,
+    /// For live entries that wait for Raft, in units of [`CREDIT_BYTES`].
+    pub(super) live_credit: Arc<Semaphore>,
+    /// The same for bulk entries. It is separate, because they keep their credit while they wait for the log's reader.
+    pub(super) bulk_credit: Arc<Semaphore>,
     pub(super) proposals: mpsc::UnboundedSender<Proposal>,
     read_callers: mpsc::Sender<Caller>,
     durable_moved: Notify,
@@ -75,12 +77,14 @@ impl Replica {
         let (read_callers, requests) = mpsc::channel(read_barrier::WAITING_MAX);
         // Not bounded itself: each entry in it holds credit.
         let (proposals, arrivals) = mpsc::unbounded_channel();
+        let credit = context.config.append_bytes_in_flight_max / CREDIT_BYTES + 1;
         let inner = Arc::new(Inner {
             context: context.clone(),
             group,
             machine,
             leaderships,
-            credit: Arc::new(Semaphore::new(context.config.append_bytes_in_flight_max / CREDIT_BYTES + 1)),
+            live_credit: Arc::new(Semaphore::new(credit)),
+            bulk_credit: Arc::new(Semaphore::new(credit)),
             proposals,
             read_callers,
             durable_moved: Notify::new(),
@@ -179,12 +183,29 @@ impl Replica {
 impl Inner {
     fn publish(&self, term: Option<Term>) {
         self.leaderships.publish(self.group.id(), term);
+        if term.is_none() {
+            // The reader ends with the leadership. Appends that wait for it must fail, so that they are sent to the new leader.
+            self.reader.send_if_modified(|reader| std::mem::take(reader).offset.is_some());
+        }
+    }
+
+    /// Returns how many durable entries the log keeps. During an upgrade it keeps all, because an older member may be unable to read
+    /// this node's snapshots. Followers do so too, since they may become the leader.
+    fn entries_kept(&self) -> u64 {
+        let (config, view) = (&self.context.config, self.group.view());
+        let is_older =
+            |member| member != self.context.node && (self.context.levels)(member) < config.build.feature_level;
+        let is_upgrading = view.all_voters().into_iter().any(is_older);
+        if is_upgrading && !self.holds_too_much() { u64::MAX } else { config.log_entries_kept }
+    }
+
+    fn holds_too_much(&self) -> bool {
+        self.group.log().bytes() > self.context.config.log_bytes_held_max || self.context.log.must_shrink()
     }
 
     /// How far the log may be purged now, at most up to `wanted`.
     fn purgeable(&self, wanted: Offset) -> Option<Offset> {
-        let is_large = self.group.log().bytes() > self.context.config.log_bytes_held_max;
-        let too_much = is_large || self.context.log.must_shrink();
+        let too_much = self.holds_too_much();
         if self.group.is_sending_snapshot() && !too_much {
             return None;
         }
@@ -229,7 +250,7 @@ async fn purge(inner: Arc<Inner>) {
     loop {
         inner.durable_moved.notified().await;
         while let Some(durable) = inner.machine.durable().position {
-            let wanted = wanted(durable.offset, inner.context.config.log_entries_kept, *lock(&inner.needed_purge));
+            let wanted = wanted(durable.offset, inner.entries_kept(), *lock(&inner.needed_purge));
             let may_purge = wanted.map(|wanted| inner.purgeable(wanted));
             if let Some(upto) = may_purge.flatten().filter(|upto| inner.is_unpurged(*upto)) {
                 match inner.group.purge(upto).await {

@@ -8,10 +8,15 @@
 //! A round costs all members the same work, whether it carries one small entry or a hundred. So small entries wait until the round
 //! before is done. If that round had entries of several clients, these clients are about to write again: the next round then waits
 //! until most of them have, or for as long as the last round took. After a single event there is no such pause. Large entries are
-//! worth a round of their own, and need not wait for others. All rounds wait while the log's reader on this node is too far behind
-//! ([`super::lag`]).
+//! worth a round of their own, and need not wait for others.
+//!
+//! Live and bulk entries wait in separate queues, because bulk entries are held while the log's reader on this node is too far behind
+//! ([`super::lag`]). A round takes the live entries first.
 
-use super::lag::Lag;
+#[cfg(test)]
+mod test_backpressure;
+
+use super::lag::{Lag, Size};
 use crate::raft::{Group, READ_BYTES_MAX, WriteError, Written};
 use bytes::Bytes;
 use cluster_base::{Offset, ReaderPosition};
@@ -27,7 +32,7 @@ use tokio::time::{Instant, sleep_until};
 const ROUND_BYTES: usize = 8 << 10;
 /// A single entry with more bytes than this usually has events of several clients: one event takes some 120.
 const LONE_BYTES_MAX: usize = 256;
-/// Most bytes of a round, unless it is one larger entry. Replication reads as much from the log at a time.
+/// Most bytes of a round, apart from the first entry of each queue. Replication reads as much from the log at a time.
 const ROUND_BYTES_MAX: usize = READ_BYTES_MAX;
 /// The longest pause, so that after a round that stalled the next one does not wait as long again.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
@@ -36,9 +41,19 @@ const ROUNDS_MAX: usize = 8;
 /// Most entries that are taken from the channel at a time.
 const TAKEN_MAX: usize = 1024;
 
+/// Whether an append gives way to others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Priority {
+    /// It overtakes bulk appends that wait, and is never stopped by the log's reader.
+    Live,
+    /// It waits for as long as the log's reader is too far behind.
+    Bulk,
+}
+
 /// An entry that waits for Raft.
 pub(super) struct Proposal {
     pub payload: Bytes,
+    pub priority: Priority,
     /// Held until Raft is done with the entry, also when the caller has stopped waiting.
     pub credit: OwnedSemaphorePermit,
     pub done: oneshot::Sender<Result<Written, WriteError>>,
@@ -47,12 +62,19 @@ pub(super) struct Proposal {
 /// Entries that wait for a round.
 #[derive(Default)]
 struct Waiting {
-    proposals: VecDeque<Proposal>,
-    bytes: usize,
+    live: Queue,
+    bulk: Queue,
     /// The pause after the last round, if there is one.
     pause: Option<Pause>,
     /// How far the log's reader is behind.
     lag: Lag,
+}
+
+/// The waiting entries of one priority, oldest first.
+#[derive(Default)]
+struct Queue {
+    proposals: VecDeque<Proposal>,
+    bytes: usize,
 }
 
 /// A pause ends when `bytes` of entries wait, and at `until` at the latest.
@@ -66,51 +88,44 @@ struct Round {
     began: Instant,
     /// Whether it has small entries of several clients.
     is_shared: bool,
-    bytes: usize,
+    size: Size,
     /// Its last entry, if it was appended.
     last: Option<Offset>,
 }
 
 impl Round {
     fn begin(proposals: &[Proposal]) -> Round {
-        let bytes: usize = proposals.iter().map(|proposal| proposal.payload.len()).sum();
-        let is_shared = (proposals.len() > 1 || bytes > LONE_BYTES_MAX) && bytes < ROUND_BYTES;
-        Round { began: Instant::now(), is_shared, bytes, last: None }
+        let size = size(proposals);
+        let is_shared = (proposals.len() > 1 || size.total > LONE_BYTES_MAX) && size.total < ROUND_BYTES;
+        Round { began: Instant::now(), is_shared, size, last: None }
     }
 }
 
-impl Waiting {
+fn size(proposals: &[Proposal]) -> Size {
+    let bytes = |proposal: &Proposal| proposal.payload.len();
+    let live = proposals.iter().filter(|proposal| proposal.priority == Priority::Live);
+    Size { total: proposals.iter().map(bytes).sum(), live: live.map(bytes).sum() }
+}
+
+impl Queue {
     fn push(&mut self, proposal: Proposal) {
         self.bytes += proposal.payload.len();
         self.proposals.push_back(proposal);
     }
 
-    fn finished(&mut self, round: &Round, now: Instant) {
-        self.lag.finished(round.last, round.bytes);
-        let until = now + (now - round.began).min(PAUSE_MAX);
-        // Entries that wait already are counted as well. Otherwise two groups of clients that write in turn would never come
-        // together. Three quarters, because the last clients may take long; half, seven eighths and all were no faster.
-        self.pause = round.is_shared.then(|| Pause { bytes: (round.bytes + self.bytes) / 4 * 3, until });
+    /// Drops the entries whose callers have stopped waiting.
+    fn drop_abandoned(&mut self) {
+        self.proposals.retain(|proposal| !proposal.done.is_closed());
+        self.bytes = size(self.proposals.make_contiguous()).total;
     }
 
-    /// When the next round may begin if nothing else happens before.
-    fn due(&self, under_way: usize, now: Instant) -> Option<Instant> {
-        let hold = self.lag.holds_until().filter(|until| now < *until);
-        let pause = self.pause.as_ref().filter(|_| under_way == 0).map(|pause| pause.until);
-        hold.or(pause).filter(|_| !self.proposals.is_empty())
-    }
-
-    /// The entries of the next round, if it may begin now. Entries whose callers have stopped waiting are dropped.
-    fn next_round(&mut self, under_way: usize, now: Instant) -> Option<Vec<Proposal>> {
-        let is_over = self.pause.as_ref().is_none_or(|pause| pause.until <= now || pause.bytes <= self.bytes);
-        let is_time = (under_way == 0 && is_over) || (self.bytes >= ROUND_BYTES && under_way < ROUNDS_MAX);
-        let is_held = self.lag.holds_until().is_some_and(|until| now < until);
-        if !is_time || is_held || self.proposals.is_empty() {
-            return None;
-        }
-        let (mut round, mut bytes) = (Vec::new(), 0);
+    /// Moves the oldest entries into `round` while they fit. Entries whose callers have stopped waiting are dropped.
+    fn fill(&mut self, round: &mut Vec<Proposal>) {
+        let mut bytes = size(round).total;
+        // Live entries must not keep a large bulk entry out of every round, so the first entry of each queue always fits.
+        let before = round.len();
         while let Some(next) =
-            self.proposals.pop_front_if(|next| bytes == 0 || bytes + next.payload.len() <= ROUND_BYTES_MAX)
+            self.proposals.pop_front_if(|next| round.len() == before || bytes + next.payload.len() <= ROUND_BYTES_MAX)
         {
             self.bytes -= next.payload.len();
             if !next.done.is_closed() {
@@ -118,9 +133,63 @@ impl Waiting {
                 round.push(next);
             }
         }
-        if !round.is_empty() {
-            self.lag.begin(bytes, now);
+    }
+}
+
+impl Waiting {
+    fn push(&mut self, proposal: Proposal) {
+        match proposal.priority {
+            Priority::Live => self.live.push(proposal),
+            Priority::Bulk => {
+                // The sender of a held entry gives up and sends it again. These copies must not pile up.
+                if self.bulk.proposals.front().is_some_and(|oldest| oldest.done.is_closed()) {
+                    self.bulk.drop_abandoned();
+                }
+                self.bulk.push(proposal);
+            }
         }
+    }
+
+    /// The queues that have entries and are not held, in the order in which a round takes them.
+    fn ready(&mut self, now: Instant) -> impl Iterator<Item = &mut Queue> {
+        let live = self.lag.holds_live_until(now).is_none().then_some(&mut self.live);
+        let bulk = (!self.lag.holds_bulk()).then_some(&mut self.bulk);
+        live.into_iter().chain(bulk).filter(|queue| !queue.proposals.is_empty())
+    }
+
+    /// The bytes of the entries that are not held. `None` if there is no such entry.
+    fn ready_bytes(&mut self, now: Instant) -> Option<usize> {
+        self.ready(now).map(|queue| queue.bytes).reduce(|sum, bytes| sum + bytes)
+    }
+
+    fn finished(&mut self, round: &Round, now: Instant) {
+        self.lag.finished(round.last, round.size);
+        let until = now + (now - round.began).min(PAUSE_MAX);
+        // Entries that wait already are counted as well. Otherwise two groups of clients that write in turn would never come
+        // together. Three quarters, because the last clients may take long; half, seven eighths and all were no faster.
+        let bytes = (round.size.total + self.ready_bytes(now).unwrap_or(0)) / 4 * 3;
+        self.pause = round.is_shared.then_some(Pause { bytes, until });
+    }
+
+    /// When the next round may begin if nothing else happens before.
+    fn due(&mut self, under_way: usize, now: Instant) -> Option<Instant> {
+        let may_begin = under_way == 0 && self.ready_bytes(now).is_some();
+        let pause = self.pause.as_ref().filter(|_| may_begin).map(|pause| pause.until);
+        let hold = self.lag.holds_live_until(now).filter(|_| !self.live.proposals.is_empty());
+        pause.into_iter().chain(hold).min()
+    }
+
+    /// The entries of the next round, if it may begin now. Entries whose callers have stopped waiting are dropped.
+    fn next_round(&mut self, under_way: usize, now: Instant) -> Option<Vec<Proposal>> {
+        let bytes = self.ready_bytes(now)?;
+        let is_over = self.pause.as_ref().is_none_or(|pause| pause.until <= now || pause.bytes <= bytes);
+        let is_time = (under_way == 0 && is_over) || (bytes >= ROUND_BYTES && under_way < ROUNDS_MAX);
+        if !is_time {
+            return None;
+        }
+        let mut round = Vec::new();
+        self.ready(now).for_each(|queue| queue.fill(&mut round));
+        self.lag.begin(size(&round), now);
         Some(round)
     }
 }
@@ -143,8 +212,8 @@ async fn run_rounds<R: Future<Output = Round>>(
     let mut rounds = FuturesUnordered::new();
     let mut arrived = Vec::new();
     loop {
-        waiting.lag.reader_at(*reader.borrow_and_update());
         let now = Instant::now();
+        waiting.lag.reader_at(*reader.borrow_and_update(), now);
         while let Some(round) = waiting.next_round(rounds.len(), now) {
             if !round.is_empty() {
                 rounds.push(run_round(round));
@@ -160,7 +229,7 @@ async fn run_rounds<R: Future<Output = Round>>(
                 arrived.drain(..).for_each(|proposal| waiting.push(proposal));
             }
             Some(round) = rounds.next() => waiting.finished(&round, Instant::now()),
-            Ok(()) = reader.changed(), if waiting.lag.holds_until().is_some() => {}
+            Ok(()) = reader.changed(), if waiting.lag.needs_reader_updates() => {}
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
         }
     }
@@ -193,7 +262,7 @@ mod tests {
         let callers = sizes.iter().map(|size| {
             let (done, caller) = oneshot::channel();
             let credit = credit.clone().try_acquire_owned().unwrap();
-            waiting.push(Proposal { payload: vec![0; *size].into(), credit, done });
+            waiting.push(Proposal { payload: vec![0; *size].into(), priority: Priority::Live, credit, done });
             caller
         });
         let callers = callers.collect();
@@ -207,8 +276,9 @@ mod tests {
     /// A round that began then is done; `shared`: its bytes, if several small entries went together.
     fn finish(waiting: &mut Waiting, began: Instant, shared: Option<usize>, now: Instant) {
         let bytes = shared.unwrap_or(ROUND_BYTES);
-        waiting.lag.begin(bytes, began);
-        waiting.finished(&Round { began, is_shared: shared.is_some(), bytes, last: None }, now);
+        let size = Size { total: bytes, live: bytes };
+        waiting.lag.begin(size, began);
+        waiting.finished(&Round { began, is_shared: shared.is_some(), size, last: None }, now);
     }
 
     #[test]
@@ -235,7 +305,7 @@ mod tests {
         for (back, round) in [(14, None), (15, Some(vec![10, 20, 15]))] {
             let ((mut waiting, _callers), (mut more, _caller)) = (self::waiting(&[10, 20]), self::waiting(&[back]));
             finish(&mut waiting, began, Some(30), ms(3));
-            waiting.push(more.proposals.remove(0).unwrap());
+            waiting.push(more.live.proposals.remove(0).unwrap());
             assert_eq!(sizes(waiting.next_round(0, ms(4))), round);
         }
     }
@@ -244,7 +314,7 @@ mod tests {
     fn what_several_clients_wrote_is_shared_also_in_one_entry() {
         let is_shared = |sizes: &[usize]| {
             let (waiting, _callers) = waiting(sizes);
-            Round::begin(&Vec::from(waiting.proposals)).is_shared
+            Round::begin(&Vec::from(waiting.live.proposals)).is_shared
         };
         assert!(is_shared(&[120, 120]) && is_shared(&[LONE_BYTES_MAX + 1]));
         assert!(!is_shared(&[120]) && !is_shared(&[ROUND_BYTES]) && !is_shared(&[ROUND_BYTES, 120]));
@@ -283,7 +353,7 @@ mod tests {
                 sleep_until(start + Duration::from_millis(at)).await;
                 let (mut one, caller) = waiting(&[size]);
                 callers.extend(caller);
-                arrivals.send(one.proposals.remove(0).unwrap()).unwrap();
+                arrivals.send(one.live.proposals.remove(0).unwrap()).unwrap();
             }
             sleep_until(start + Duration::from_millis(60)).await;
             drop(arrivals);
@@ -295,36 +365,13 @@ mod tests {
         assert_eq!(*rounds.borrow(), expected);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn rounds_wait_for_a_reader_that_is_far_behind_but_not_for_long() {
-        let (arrivals, taken) = mpsc::unbounded_channel();
-        let begun = std::cell::RefCell::new(Vec::new());
-        let start = Instant::now();
-        let awaited = |offset| ReaderPosition { offset: Some(Offset(offset)), is_awaited: true };
-        let (bound, reader) = watch::channel(awaited(0));
-        let turns = run_rounds(taken, reader, async |proposals| {
-            begun.borrow_mut().push(start.elapsed().as_millis());
-            let last = Some(Offset(begun.borrow().len() as u64));
-            Round { last, ..Round::begin(&proposals) }
-        });
-        let writes = async {
-            let mut callers = Vec::new();
-            for (at, read) in [(0, None), (1, None), (1502, None), (1510, Some(2)), (1511, None)] {
-                sleep_until(start + Duration::from_millis(at)).await;
-                let (mut one, caller) = waiting(&[ROUND_BYTES_MAX]);
-                callers.extend(caller);
-                arrivals.send(one.proposals.remove(0).unwrap()).unwrap();
-                if let Some(offset) = read {
-                    bound.send_replace(awaited(offset));
-                }
-            }
-            sleep_until(start + Duration::from_millis(1520)).await;
-            bound.send_replace(ReaderPosition::default());
-            sleep_until(start + Duration::from_millis(1521)).await;
-            drop(arrivals);
-        };
-        tokio::join!(turns, writes);
-        assert_eq!(*begun.borrow(), [0, 1500, 1510, 1510, 1520]);
+    #[test]
+    fn a_round_takes_live_entries_first_and_at_least_one_bulk_entry() {
+        let (mut bulk, _callers) = waiting(&[ROUND_BYTES_MAX, 30]);
+        let (mut waiting, _more_callers) = waiting(&[10, 20]);
+        bulk.live.proposals.drain(..).for_each(|entry| waiting.push(Proposal { priority: Priority::Bulk, ..entry }));
+        assert_eq!(sizes(waiting.next_round(0, Instant::now())), Some(vec![10, 20, ROUND_BYTES_MAX]));
+        assert_eq!(sizes(waiting.next_round(0, Instant::now())), Some(vec![30]));
     }
 
     #[test]
@@ -343,6 +390,6 @@ mod tests {
         let (mut waiting, mut callers) = waiting(&[1, 2, 3]);
         callers.remove(1);
         assert_eq!(sizes(waiting.next_round(0, Instant::now())), Some(vec![1, 3]));
-        assert_eq!(waiting.bytes, 0);
+        assert_eq!(waiting.live.bytes, 0);
     }
 }

@@ -26,6 +26,7 @@ impl Replica {
     }
 
     /// Slows clients' appends down while they are far ahead of the reader that follows the log by [`Replica::tail`] on the leader.
+    /// Bulk appends stop until the reader catches up, or until this node no longer leads.
     pub fn bound_lag(&self, reader: ReaderPosition) {
         self.inner.reader.send_if_modified(|last| std::mem::replace(last, reader) != reader);
     }

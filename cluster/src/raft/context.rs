@@ -20,7 +20,11 @@ pub struct GroupContext {
     pub log: Log,
     pub transport: Transport,
     pub committed_elsewhere: CommittedElsewhere,
+    pub levels: FeatureLevels,
 }
+
+/// Returns the highest feature level that a node is known to support.
+pub type FeatureLevels = Arc<dyn Fn(NodeId) -> u16 + Send + Sync>;
 
 impl GroupContext {
     /// The largest payload of one append, by the configuration and by what a record of the log can hold.

@@ -102,6 +102,8 @@ impl Group {
             stall_timeout: context.config.stall_timeout,
             sending: Arc::new(AtomicUsize::new(0)),
             log: log.clone(),
+            levels: context.levels.clone(),
+            is_holding_snapshot: Arc::default(),
             purging: Arc::new(watch::channel(Offset(0)).0),
         };
         let raft_config = raft_config(&context.config, id, log.state().is_whole())?;

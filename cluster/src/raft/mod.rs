@@ -49,7 +49,7 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use context::GroupContext;
+pub use context::{FeatureLevels, GroupContext};
 pub use group::{Group, WriteError, Written};
 pub use log_store::READ_BYTES_MAX;
 pub use restored::{CommittedElsewhere, divergence, have_diverged};

@@ -7,6 +7,7 @@
 //! - The deadline of an append is the stall timeout, not the heartbeat interval: a follower whose fsync takes a moment must not be
 //!   cut off. A missed deadline drops the connection, which may be dead.
 
+use super::context::FeatureLevels;
 use super::reversion::Acknowledged;
 use super::types::{Ballot, Snapshot, SnapshotData, TypeConfig, Vote, log_id, position};
 use super::wire::{self, Appended, LeadershipTransfer, SnapshotAnswer, SnapshotStep, VoteAnswer};
@@ -32,7 +33,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -67,6 +68,9 @@ pub struct Network {
     pub sending: Arc<AtomicUsize>,
     /// The group's log on this node.
     pub log: GroupLog,
+    pub levels: FeatureLevels,
+    /// Whether the last snapshot was not sent because its receiver is too old. The warning is not repeated at each attempt.
+    pub is_holding_snapshot: Arc<AtomicBool>,
     /// Each value ends the streams to followers that lack entries up to there. openraft purges no entry that an open stream may still
     /// read, and under steady load a stream does not end by itself.
     pub purging: Arc<watch::Sender<Offset>>,
@@ -166,12 +170,26 @@ impl Client {
         answer(response).map_err(streaming)
     }
 
+    /// Fails if the target cannot install a snapshot that needs this feature level. openraft then tries again later.
+    fn check_level(&self, needed: u16) -> Result<(), StreamingError<TypeConfig>> {
+        let is_too_old = (self.network.levels)(self.target) < needed;
+        if !self.network.is_holding_snapshot.swap(is_too_old, Ordering::Relaxed) && is_too_old {
+            let (group, to) = (GroupLabel(self.network.group), self.network.transport.label(self.target));
+            tracing::warn!(%group, %to, feature_level = needed, "a node needs a snapshot that it cannot read; upgrade that node next");
+        }
+        if is_too_old {
+            return Err(streaming(unreachable(&io::Error::other("the follower is too old for the snapshot"))));
+        }
+        Ok(())
+    }
+
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, StreamingError<TypeConfig>> {
         let _sending = Sending::start(&self.network.sending);
         let transfer = self.network.entropy.next_u64();
         let (Some(last), SnapshotData(Some(mut chunks))) = (snapshot.meta.last_log_id, snapshot.snapshot) else {
             return Err(streaming(unreachable(&io::Error::other("there is no snapshot to send"))));
         };
+        self.check_level(chunks.feature_level())?;
         let members = super::types::Members::of_stored(&snapshot.meta.last_membership);
         let begin = SnapshotStep::Begin { transfer, vote: Ballot::from(&vote), last: position(&last), members };
         let timeout = self.network.stall_timeout;

@@ -21,6 +21,7 @@ use crate::node::Node;
 use crate::partition::{self, Replica};
 use crate::raft::{self, GroupContext};
 use crate::requests::RequestHandler;
+use crate::status::Reports;
 use crate::transport::{self, Gate, Limits, Transport};
 use cluster_base::environment::{Environment, Listener, is_exhausted};
 use cluster_base::history::{self, Observation};
@@ -324,6 +325,7 @@ async fn assemble(
     requests.set_machine(&machine);
     let transport =
         Transport::start(environment, identity, listener, gate, requests.clone(), requests.clone(), Limits::default());
+    let reports = Arc::<Reports>::default();
     let context = GroupContext {
         environment: environment.clone(),
         config: config.clone(),
@@ -331,10 +333,16 @@ async fn assemble(
         log,
         transport,
         committed_elsewhere: raft::CommittedElsewhere::default(),
+        levels: feature_levels(machine.clone(), reports.clone()),
     };
-    let node = Arc::new(Node::new(identity.cluster, address, context, machine, host, incarnations, trust));
+    let node = Arc::new(Node::new(identity.cluster, address, context, (machine, reports), host, incarnations, trust));
     requests.set_node(&node);
     Ok((node, requests))
+}
+
+/// A node supports what it has reported, and at least the cluster's level.
+fn feature_levels(machine: Arc<Machine>, reports: Arc<Reports>) -> raft::FeatureLevels {
+    Arc::new(move |node| reports.build(node).map_or(0, |build| build.feature_level).max(machine.state().features.level))
 }
 
 /// Opens the metadata group, and waits until this node knows its cluster.

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
 mod advice;
+mod backpressure;
 mod directory;
 mod founding;
 mod incarnations;

@@ -58,6 +58,17 @@ pub(super) fn bit_rot(seed: u64) -> Plan {
     plan.at(15_000, Fault::FlipBit { who, place: Place::Store, draw: random.random_range(0..u64::MAX), down_ms: 2000 })
 }
 
+pub(super) fn rotten_segment(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("rotten-segment", seed, 50_000);
+    plan.world.write_out_ms = 1000;
+    let who = Who::Node(random.random_range(1..=3));
+    plan.at(
+        15_000,
+        Fault::FlipBit { who, place: Place::Segments, draw: random.random_range(0..u64::MAX), down_ms: 2000 },
+    )
+}
+
 pub(super) fn rotten_log(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("rotten-log", seed, 90_000);

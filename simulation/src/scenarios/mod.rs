@@ -160,6 +160,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: disks::bit_rot,
     },
     Scenario {
+        name: "rotten-segment",
+        about: "a bit flips in a node's segment files while the node is down",
+        plan: disks::rotten_segment,
+    },
+    Scenario {
         name: "rotten-log",
         about: "a bit flips in a stopped node's log; the node must fail to start and is then removed",
         plan: disks::rotten_log,

@@ -47,7 +47,7 @@ pub(super) fn minutes_expire(seed: u64) -> Plan {
     plan.began_ms = BEGAN_MS + 3_600_000 - 12_000;
     plan.load = Load { audits: true, producers: 2, careless: 0, apps: 4, ..Load::default() };
     match seed % 2 {
-        0 => plan.load.minute_disk_kib = Some(16),
+        0 => plan.load.minute_disk_kib = Some(4),
         _ => plan.load.minute_retention_hours = Some(1),
     }
     plan.at(random.random_range(5000..8000), Fault::Kill { who: leader(&mut random), down_ms: 3000 })

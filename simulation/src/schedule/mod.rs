@@ -317,8 +317,10 @@ pub enum Operation {
 pub enum Place {
     /// The log.
     Log,
-    /// The rollups.
+    /// The hours of apps, and the rest of the row store.
     Store,
+    /// The routes and minutes.
+    Segments,
 }
 
 impl Default for Load {

@@ -178,7 +178,7 @@ pub fn plan(seed: u64) -> Plan {
     plan.load.erases = random.random_bool(ERASURES);
     add_copies(&mut random, &mut plan);
     plan.load.minute_retention_hours = pick(&mut random, &[None, None, None, Some(1)]);
-    plan.load.minute_disk_kib = pick(&mut random, &[None, None, None, None, Some(16), Some(256)]);
+    plan.load.minute_disk_kib = pick(&mut random, &[None, None, None, None, Some(4), Some(64)]);
     // Clocks that jump by hours may rightly make the cluster forget a body.
     let has_jumps = plan.steps.iter().any(|step| matches!(step.fault, Fault::ClockJump { .. }));
     plan.load.exporters = u64::from(!has_jumps && random.random_bool(EXPORTERS));
@@ -319,7 +319,8 @@ fn fault(random: &mut StdRng, kind: Kind, plan: &Plan) -> Option<Fault> {
         Kind::SlowDisk => Fault::SlowDisk { who, extra_ms: pick(random, &[50, 300, 2000]), ms },
         // At most one bit, and only with three nodes or more: a damaged store is rebuilt from another replica.
         Kind::FlipBit if nodes > 2 && !plan.steps.iter().any(|step| matches!(step.fault, Fault::FlipBit { .. })) => {
-            Fault::FlipBit { who, place: Place::Store, draw: random.random_range(0..u64::MAX), down_ms }
+            let place = pick(random, &[Place::Store, Place::Segments]);
+            Fault::FlipBit { who, place, draw: random.random_range(0..u64::MAX), down_ms }
         }
         Kind::ClockJump => {
             Fault::ClockJump { who, by_ms: pick(random, &[-3_600_000, -5000, 5000, 300_000, 7_200_000]), ms }

@@ -326,7 +326,7 @@ impl World {
             if bit < bits {
                 match place {
                     Place::Log => drop(self.damaged_logs.insert(node)),
-                    Place::Store => self.watch.borrow_mut().bit_flipped(&node_name(node)),
+                    Place::Store | Place::Segments => self.watch.borrow_mut().bit_flipped(&node_name(node)),
                 }
                 self.shared.faulty_disks.borrow_mut().insert(node_name(node));
                 self.node(node).excused_until = Some(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
@@ -362,6 +362,7 @@ fn files_of(disk: &SimulatedDisk, place: Place) -> Vec<(PathBuf, Vec<u8>)> {
     let (directory, spared) = match place {
         Place::Log => ("log", 1 + LogConfig::default().spares_max),
         Place::Store => ("rollups", 0),
+        Place::Segments => ("segments", 0),
     };
     let files = disk.files().into_iter().filter(|(path, bytes)| path.starts_with(directory) && !bytes.is_empty());
     let mut files: Vec<_> = files.collect();

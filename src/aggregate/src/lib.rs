@@ -23,6 +23,7 @@ mod windows;
 
 pub use partition::{FindPartition, Partition, ProposeError};
 pub use settings::Settings;
+pub use windows::checkpoint_entry;
 pub use windows::watermark::Watermark;
 pub use windows::window_table::WindowTable;
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours, MinuteLimits};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -55,6 +55,18 @@ pub trait Partition: Send + Sync + 'static {
     /// Returns the first hour whose minutes have not expired.
     fn minutes_from(&self) -> Hour {
         Hour(0)
+    }
+
+    /// Returns limits whose first hour alone keeps this replica's minutes within `limits`. Not part of the stable interface.
+    #[doc(hidden)]
+    fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
+        limits
+    }
+
+    /// Returns whether all nodes store routes and minutes in segments. Not part of the stable interface.
+    #[doc(hidden)]
+    fn has_segments(&self) -> bool {
+        false
     }
 
     /// Returns the routes of the app that have stored rollups on the UTC day that begins with `day`. May read the disk.

@@ -159,7 +159,7 @@ struct PartitionCopy {
 impl Transfer<'_> {
     /// Returns once the target has the chunks of all partitions.
     async fn copy_all(&self) -> Result<Vec<PartitionCopy>, Error> {
-        let exports = self.context.call(|| self.source.open(None)).await?;
+        let exports = self.context.call(|| self.source.open_chunks(None)).await?;
         let (uploads, queue) = mpsc::channel::<Upload>(TRANSFERS_MAX);
         let copies = FuturesUnordered::new();
         for export in exports {
@@ -182,7 +182,7 @@ impl Transfer<'_> {
                 result => return Ok(result?),
             }
             sleep(backoff.next_wait()).await;
-            let opened = self.context.call(|| self.source.open(Some(partition))).await?;
+            let opened = self.context.call(|| self.source.open_chunks(Some(partition))).await?;
             export = opened.first().copied().ok_or_else(unexpected)?;
         }
         Ok(self.read(export, &mut uploads).await?)

@@ -17,6 +17,12 @@ pub trait Source: Send + Sync {
     /// before the call.
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError>;
 
+    /// Like [`Source::open`], but the routes and minutes may come as the chunks of segments. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open(partition).await
+    }
+
     /// Returns a page of an export. `number` begins with 0, and is that of the last call or the next one.
     async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError>;
 

@@ -11,8 +11,8 @@ use hourmark_model::format::{PartitionHead, RecordTotals, RestoreId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The version of the format. A change of chunks or records changes it too.
-const VERSION: u32 = 1;
+/// The version of the format. A change of chunks or records changes it too. Version 1 has no records with the chunks of segments.
+const VERSION: u32 = 2;
 
 /// One complete backup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Manifest {
         let damaged = |problem: String| Error::Damaged { path: path.to_owned(), problem };
         let unreadable = |error: serde_json::Error| damaged(format!("cannot be read: {error}"));
         let Version { version } = serde_json::from_slice(file).map_err(unreadable)?;
-        if version != VERSION {
+        if !(1..=VERSION).contains(&version) {
             return Err(Error::Newer(version));
         }
         let File { sha256, manifest, .. } = serde_json::from_slice(file).map_err(unreadable)?;

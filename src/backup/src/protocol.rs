@@ -13,6 +13,8 @@ use serde::de::DeserializeOwned;
 
 /// The route of [`Source::open`].
 pub const OPEN: &str = "/v1/backup/exports";
+/// The same route for [`Source::open_chunks`]. Nodes below feature level 8 ignore the parameter.
+pub const OPEN_CHUNKS: &str = "/v1/backup/exports?chunks=true";
 /// The route of [`Source::page`].
 pub const PAGE: &str = "/v1/backup/pages";
 /// The route of [`Source::metadata`].
@@ -58,6 +60,10 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ClusterError> {
 impl Source for Remote {
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
         decode(&self.0.post(OPEN, encode(&partition)).await?)
+    }
+
+    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        decode(&self.0.post(OPEN_CHUNKS, encode(&partition)).await?)
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {

@@ -300,6 +300,8 @@ async fn the_layouts_of_chunks_and_manifests_are_stable() {
     let written = back_up(&context, &original).await.unwrap().manifest;
     assert!(written.name.starts_with("20261122T200000Z-"), "{}", written.name);
     let manifest = Manifest { name: "20261122T200000Z-5f3a9c01".to_owned(), ..written };
-    golden::check("backup-manifest-v1", &manifest.encode());
-    assert_eq!(Manifest::decode("golden", &golden::read("backup-manifest-v1")).unwrap().0, manifest);
+    golden::check("backup-manifest-v2", &manifest.encode());
+    for name in ["backup-manifest-v1", "backup-manifest-v2"] {
+        assert_eq!(Manifest::decode("golden", &golden::read(name)).unwrap().0, manifest);
+    }
 }

@@ -8,6 +8,7 @@ use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use hourmark_model::format::{Record, RecordTotals, RestoreId};
+use hourmark_model::segment;
 use std::collections::BTreeMap;
 
 /// The most backups that an error lists.
@@ -112,7 +113,7 @@ fn totals_of(chunk: ChunkReference, file: &[u8]) -> Result<RecordTotals, Error> 
     for record in chunk.decode(file)? {
         if let Record::Rollups(record) = record {
             let damaged = |error| Error::Damaged { path: chunk.path(), problem: format!("cannot be read: {error}") };
-            totals += RecordTotals::of(record.period, &record.decode().map_err(damaged)?);
+            totals += segment::record_totals(&record).map_err(damaged)?;
         }
     }
     Ok(totals)

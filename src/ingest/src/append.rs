@@ -39,6 +39,13 @@ pub trait Append: Send + Sync + 'static {
     /// ([`hourmark_model::domain::DedupResults`], postcard). On return the entry is durable on a majority. Failed attempts are repeated with the same
     /// bytes until the deadline; an entry counts once however often it is appended.
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError>;
+
+    /// Like [`Append::append`], for the events of bulk writes. The log may hold the entry until aggregation has caught up, and let
+    /// other entries overtake it. Not part of the stable interface.
+    #[doc(hidden)]
+    async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        self.append(partition, entry, deadline).await
+    }
 }
 
 // The message of `ClockSkew` names this limit.

@@ -1,4 +1,4 @@
-//! Joins the parts of many requests into one entry of the log. Each partition has its own task.
+//! Joins the parts of many requests into one entry of the log. Each partition has its own task for each [`Lane`].
 //!
 //! ```text
 //!  requests ──parts──▶ channel ──▶ queue ── full, old enough, or the log is idle ──▶ entry (edge, sequence) ──▶ append
@@ -21,6 +21,7 @@ pub use queue::{Outcome, SEQUENCE_SPAN_MAX};
 
 use super::admission::{Admission, Permit};
 use super::append::{Append, AppendError};
+use super::lane::Lane;
 use cluster_base::PartitionId;
 use cluster_base::environment::Environment;
 use futures::future::Either;
@@ -37,7 +38,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Sends parts to one partition. Cheap to clone; the task ends with the last clone.
+/// Sends parts to one partition in one lane. Cheap to clone; the task ends with the last clone.
 #[derive(Clone)]
 pub struct Batcher {
     parts: mpsc::Sender<QueuedPart>,
@@ -50,15 +51,23 @@ impl Batcher {
         environment: &Environment,
         append: Arc<dyn Append>,
         partition: PartitionId,
+        lane: Lane,
         edge: u128,
         admission: Admission,
         metrics: IngestMetrics,
     ) -> Batcher {
         let (parts, arrivals) = mpsc::channel(PARTS_WAITING_MAX);
-        let appender = Appender { append, partition, metrics };
-        environment
-            .tasks
-            .spawn("ingest batcher", run(environment.clone(), appender, Queue::new(edge), admission, arrivals));
+        let appender = Appender { append, partition, lane, metrics };
+        environment.tasks.spawn(
+            "ingest batcher",
+            run(
+                environment.clone(),
+                appender,
+                Queue::new(lane.edge(edge), lane.entry_bytes_target()),
+                admission,
+                arrivals,
+            ),
+        );
         Batcher { parts }
     }
 
@@ -141,6 +150,7 @@ async fn run(
 struct Appender {
     append: Arc<dyn Append>,
     partition: PartitionId,
+    lane: Lane,
     metrics: IngestMetrics,
 }
 
@@ -157,7 +167,7 @@ impl Appender {
     }
 
     async fn append_and_decode(&self, entry: &PendingEntry) -> Result<DedupResults, AppendError> {
-        let append = self.append.append(self.partition, entry.bytes.clone(), entry.deadline);
+        let append = self.lane.append(&*self.append, self.partition, entry.bytes.clone(), entry.deadline);
         let answer = timeout_at(entry.deadline, append).await.unwrap_or_else(|_| Err(too_late()))?;
         match postcard::from_bytes::<DedupResults>(&answer) {
             Ok(results) if results.parts.len() == entry.parts => Ok(results),

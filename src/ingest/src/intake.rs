@@ -24,6 +24,7 @@ use super::batcher::Batcher;
 use super::body;
 use super::body::{Body, DecompressError};
 use super::buffers::{BufferPool, BuilderPool};
+use super::lane::Lane;
 use super::request::{BatchTooLarge, Request, partition_of};
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
@@ -164,7 +165,7 @@ struct Shared {
     builders: BuilderPool,
     /// Identifies this process in the entries that it appends.
     edge: u128,
-    batchers: Mutex<BTreeMap<PartitionId, Batcher>>,
+    batchers: Mutex<BTreeMap<(PartitionId, Lane), Batcher>>,
 }
 
 impl Intake {
@@ -251,7 +252,7 @@ impl Intake {
     pub async fn check(&self, submission: Submission, permit: Permit) -> Result<Checked<'_>, Error> {
         let Submission { source, producer, is_strict } = submission;
         let deadline = Instant::now() + self.shared.settings.deadline;
-        let delivery = Delivery { intake: self, is_strict, deadline, permit: Arc::new(permit) };
+        let delivery = Delivery { intake: self, is_strict, deadline, events: 0, permit: Arc::new(permit) };
         delivery.check(source, self.time_limits(), producer).await
     }
 
@@ -322,15 +323,15 @@ impl Intake {
         }
     }
 
-    fn batcher(&self, partition: PartitionId) -> Batcher {
+    fn batcher(&self, partition: PartitionId, lane: Lane) -> Batcher {
         let shared = &self.shared;
         let mut batchers = lock(&shared.batchers);
         let start = || {
             let append = shared.append.clone();
             let metrics = shared.metrics.clone();
-            Batcher::start(&shared.environment, append, partition, shared.edge, shared.admission.clone(), metrics)
+            Batcher::start(&shared.environment, append, partition, lane, shared.edge, shared.admission.clone(), metrics)
         };
-        batchers.entry(partition).or_insert_with(start).clone()
+        batchers.entry((partition, lane)).or_insert_with(start).clone()
     }
 }
 

@@ -19,6 +19,7 @@ mod batcher;
 mod body;
 mod buffers;
 pub mod intake;
+mod lane;
 mod request;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -29,4 +30,5 @@ pub use batcher::SEQUENCE_SPAN_MAX;
 pub use body::{Body, DecompressError, collect, decompress};
 pub use buffers::POOLED_BYTES_MIN;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
+pub use lane::Lane;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

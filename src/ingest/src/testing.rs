@@ -61,6 +61,8 @@ pub struct FakeLog {
     pub latency_us: AtomicU64,
     /// Whether some replicas are too old for routes, outcomes and weights.
     pub is_upgrading: AtomicBool,
+    /// Bulk appends wait while this is true.
+    pub holds_bulk: tokio::sync::watch::Sender<bool>,
 }
 
 /// The number of partitions of a [`FakeLog`].
@@ -190,6 +192,11 @@ impl Append for FakeLog {
                 done => return done,
             }
         }
+    }
+
+    async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        self.holds_bulk.subscribe().wait_for(|holds| !holds).await.expect("the log has the sender");
+        self.append(partition, entry, deadline).await
     }
 }
 

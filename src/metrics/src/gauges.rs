@@ -85,7 +85,7 @@ pub struct PartitionGauges {
 /// The minutes that this node's replica of a partition stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MinuteGauges {
-    /// Their estimated bytes on disk.
+    /// Their bytes on disk.
     pub bytes: u64,
     /// The start of the oldest hour that has minutes, in seconds since the Unix epoch; `None` if there are none.
     pub start_seconds: Option<u64>,
@@ -319,7 +319,7 @@ const MINUTE_GAUGES: [MinuteGauge; 2] = [
     (
         "partition_minute_rollups",
         Unit::Bytes,
-        "Estimated disk space of the stored minutes. Each partition may use an equal share of `minute_disk_max`",
+        "Disk space of the stored minutes. Each partition may use an equal share of `minute_disk_max`",
         |gauges| Some(gauges.bytes),
     ),
     (

@@ -2,10 +2,12 @@
 //!
 //! - [`domain`]: apps, event time, hours, rollups, sketches and producers.
 //! - [`format`](mod@format): the byte layouts of log entries, batches, checkpoints and stored rollups, and the types that reads return.
+//! - [`segment`]: the encoding of rollups by route and minute.
 //! - [`zone`]: time zones.
 //!
 //! Everything here is pure: no I/O, no tasks and no clock, except that [`zone`] reads the machine's time zone database.
 
 pub mod domain;
 pub mod format;
+pub mod segment;
 pub mod zone;

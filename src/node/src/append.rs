@@ -41,10 +41,24 @@ impl Append for ClusterAppend {
     }
 
     async fn append(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        self.respond(self.cluster.append(partition, entry, deadline)).await
+    }
+
+    async fn append_bulk(&self, partition: PartitionId, entry: Bytes, deadline: Instant) -> Result<Bytes, AppendError> {
+        self.respond(self.cluster.append_bulk(partition, entry, deadline)).await
+    }
+}
+
+impl ClusterAppend {
+    /// Runs an append unless this node is in conflict with its cluster, and translates the outcome.
+    async fn respond(
+        &self,
+        append: impl Future<Output = Result<cluster::Appended, cluster::AppendError>>,
+    ) -> Result<Bytes, AppendError> {
         if let Some(reason) = self.cluster.conflict() {
             return Err(AppendError::Unavailable(reason));
         }
-        match self.cluster.append(partition, entry, deadline).await {
+        match append.await {
             Ok(appended) if appended.answer == RESTORING_RESPONSE => {
                 Err(AppendError::Unavailable(RESTORING_MESSAGE.to_owned()))
             }

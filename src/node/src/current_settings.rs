@@ -8,6 +8,7 @@ use cluster::environment::{Environment, lock};
 use hourmark_model::domain::{EventTime, Expiry, Hour, MinuteRetention, Retention, Window};
 use hourmark_model::format;
 use hourmark_model::format::{LEVEL_BREAKDOWNS, LEVEL_SCANS, codec};
+use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_query::Conditions;
 use std::sync::{Arc, Mutex};
 
@@ -50,6 +51,11 @@ impl CurrentSettings {
     /// Returns how long minutes are kept; `None` until all nodes can store them.
     pub fn minutes(&self) -> Option<MinuteRetention> {
         self.has_breakdowns().then(|| self.get().map(|settings| settings.minutes).unwrap_or_default())
+    }
+
+    /// Returns whether all nodes store routes and minutes in segments.
+    pub fn has_segments(&self) -> bool {
+        self.cluster.feature_level() >= LEVEL_SEGMENTS
     }
 
     /// Returns all settings; `None` if they were never changed.

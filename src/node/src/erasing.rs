@@ -72,6 +72,9 @@ impl ErasureTasks {
             let led = self.cluster.leaderships().borrow().clone();
             for id in led.into_keys() {
                 let is_exceeded = self.store.find(id).is_some_and(|state| state.minutes().exceed(limits));
+                if !is_exceeded {
+                    applied.remove(&id);
+                }
                 if !is_exceeded || applied.get(&id) == Some(&(now, limits)) {
                     continue;
                 }

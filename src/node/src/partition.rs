@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster::{AppendError, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, FilledHours, MinuteLimits};
 use hourmark_query::Conditions as _;
 use hourmark_store::PartitionState;
 use std::io;
@@ -76,6 +76,14 @@ impl hourmark_aggregate::Partition for LedPartition {
 
     fn minutes_from(&self) -> Hour {
         self.state.minutes_from()
+    }
+
+    fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
+        self.state.minutes_within(limits)
+    }
+
+    fn has_segments(&self) -> bool {
+        self.settings.has_segments()
     }
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {

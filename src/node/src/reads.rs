@@ -6,7 +6,7 @@ use cluster::environment::Tasks;
 use cluster::{Cluster, Offset, PartitionId, Target};
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::Workers;
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{AppId, Hour};
 use hourmark_model::format::{
     AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, SeriesSelection, StoredApps, StoredHours,
     StoredSeries, StoredSummary,
@@ -170,6 +170,17 @@ impl StoredReads for StoreReads {
     async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError> {
         let selection = selection.clone();
         self.read(partition, |reader| self.scanners.run(None, move || reader.series(&selection))).await
+    }
+
+    async fn totals(
+        &self,
+        partition: PartitionId,
+        selection: &SeriesSelection,
+        last: Option<AppId>,
+    ) -> Result<StoredSeries, ReadError> {
+        let selection = selection.clone();
+        let scan = move |reader: Reader| hourmark_store::scan_totals(&reader, &selection, last.as_ref());
+        self.read(partition, |reader| self.scanners.run(None, move || scan(reader))).await
     }
 
     async fn wait_consumed(

@@ -8,7 +8,7 @@ use crate::http::description::Binary;
 use crate::http::{Endpoints, Problem, Uncompressed};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
@@ -65,12 +65,14 @@ struct Api;
 async fn open_backup_exports(
     State(source): State<Arc<dyn Source>>,
     audit: Audit,
+    uri: Uri,
     body: Body,
 ) -> Result<Response, Problem> {
     let partition: Option<PartitionId> = read(body, SMALL_BODY_BYTES_MAX).await?;
     let what = partition.map_or_else(|| "all partitions".to_owned(), |partition| format!("partition {partition}"));
     audit.begin(&format!("back up {what}"), false).await?;
-    respond(source.open(partition).await)
+    let accepts_chunks = uri.path_and_query().is_some_and(|path| path == protocol::OPEN_CHUNKS);
+    respond(if accepts_chunks { source.open_chunks(partition).await } else { source.open(partition).await })
 }
 
 /// Returns a page of an export.

@@ -71,5 +71,6 @@ impl From<Error> for io::Error {
 /// The error for a row that is not what was written.
 pub fn damaged(partition: cluster_base::PartitionId, suffix: &[u8], source: impl Display) -> Error {
     let row: String = suffix.iter().map(|byte| format!("{byte:02x}")).collect();
-    Error::Damaged { partition, what: format!("row {row}: {source}") }
+    let what = if row.is_empty() { source.to_string() } else { format!("row {row}: {source}") };
+    Error::Damaged { partition, what }
 }

@@ -1,17 +1,20 @@
 //! Reads a partition's state as of one `consumed` as the records of a backup, while the replica continues to apply and flush.
 //!
-//! Replicas with equal `consumed` give equal records, however they divide their blocks. The requests come first, and then the rollups in
-//! the order of their series. The export ends only if the rollups match the state's digest.
+//! Replicas with equal `consumed` give equal records, however they divide their blocks and segments, except that an app near the limit
+//! for quiet ones may have minutes of its own on only one. The requests come first, then the hours of apps, and then the routes and
+//! minutes in one of two [layouts](SeriesLayout). The export ends only if the rollups match the state's digest.
 
+use crate::compat::decoded::Decoded;
 use crate::dedup::sequence_windows::{Owner, SequenceWindow};
 use crate::dedup::{self, ProducerSlot};
 use crate::error::{Error, damaged};
-use crate::rows::series::{Bucket, Series};
+use crate::rows::series::Series;
 use crate::snapshot::Capture;
-use crate::snapshot::totals::RowTotals;
+use crate::snapshot::totals::Totals;
 use crate::state::{PartitionState, Shared};
 use hourmark_model::domain::{Coverage, Hour};
 use hourmark_model::format::{Baseline, PartitionHead, Period, Record, RecordTotals, RollupsRecord, StoredRollup};
+use hourmark_model::segment::{self, Chunk, SeriesKey};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -22,10 +25,23 @@ const PAGE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
 /// An export fails when the old values of rollups that have changed meanwhile take this much memory, as in an import.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
+/// Larger chunks are divided, so that their records fit into the entries of a small log.
+const CHUNK_BYTES_MAX: usize = 12 << 10;
+
+/// How an export writes routes and minutes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeriesLayout {
+    /// As rollups, which is all that programs below feature level 8 can read.
+    Rollups,
+    /// As the chunks of segments, which are smaller and only have to be copied.
+    Chunks,
+}
+
 /// An export in progress. After an error it must be dropped.
 pub struct Exporter {
     shared: Arc<Shared>,
     capture: Capture,
+    layout: SeriesLayout,
     head: PartitionHead,
     /// The coverage of the requests that this partition has accepted.
     coverage: Coverage,
@@ -36,7 +52,7 @@ pub struct Exporter {
     /// Records that were read and not returned yet.
     pending: VecDeque<Record>,
     /// The totals of the rows that were read; `None` once they have been checked.
-    rows: Option<RowTotals>,
+    rows: Option<Totals>,
     totals: RecordTotals,
     /// [`RowStore::losses`](crate::rows::RowStore::losses) before the capture.
     losses: u64,
@@ -50,8 +66,10 @@ struct SeriesPeriod {
 }
 
 impl PartitionState {
-    /// Captures the state as of `consumed`. `partitions`: how many the cluster has. [`Error::Busy`] during a restore. Blocks.
-    pub fn export(&self, partitions: u16) -> Result<Exporter, Error> {
+    /// Captures the state as of `consumed`. `partitions`: how many the cluster has. [`Error::Busy`] during a restore. Blocks. Not part of
+    /// the stable interface.
+    #[doc(hidden)]
+    pub fn export_as(&self, partitions: u16, layout: SeriesLayout) -> Result<Exporter, Error> {
         let losses = self.shared.rows.losses();
         // A restore that has finished by now is complete in the capture.
         if self.is_restoring() {
@@ -79,12 +97,13 @@ impl PartitionState {
         Ok(Exporter {
             shared: Arc::clone(&self.shared),
             capture,
+            layout,
             head,
             coverage: Coverage::of(self.id().0, partitions),
             producers,
             unfinished: None,
             pending: VecDeque::new(),
-            rows: Some(RowTotals::default()),
+            rows: Some(Totals::new(&self.shared.sketch)),
             totals: RecordTotals::default(),
             losses,
         })
@@ -129,7 +148,7 @@ impl Exporter {
         let Some(mut rows) = self.rows.take() else { return Ok(false) };
         let Some(page) = page else {
             self.finish_period();
-            return self.check(rows).map(|()| true);
+            return self.read_series(rows).map(|()| true);
         };
         for ((series, window), stored) in page {
             rows.add(&series, window, &stored);
@@ -139,12 +158,36 @@ impl Exporter {
         Ok(true)
     }
 
-    fn add(&mut self, series: Series, window: Hour, stored: StoredRollup) {
-        let period = match series.bucket() {
-            None => Period::of_hour(window),
-            Some(Bucket::Day(day)) => Period::RouteHours(day),
-            Some(Bucket::Minutes(hour)) => Period::Minutes(hour),
+    /// Reads some chunks of routes and minutes, and checks the totals after the last.
+    fn read_series(&mut self, mut rows: Totals) -> Result<(), Error> {
+        let (mut copied, mut decoded) = (Ok(()), Decoded::default());
+        let bytes_max = if self.layout == SeriesLayout::Chunks { CHUNK_BYTES_MAX } else { usize::MAX };
+        let mut copy = |bucket, key: SeriesKey<'_>, chunk: Chunk<'_>| {
+            rows.add_chunk(bucket, key, chunk)?;
+            if self.layout == SeriesLayout::Rollups {
+                return decoded.add(bucket, key, chunk, &self.shared.sketch);
+            }
+            self.totals.rollups += u64::from(chunk.windows()?.count_ones());
+            self.pending.push_back(Record::Rollups(segment::chunk_record(bucket, key, chunk)));
+            Ok(())
         };
+        let has_read = self.capture.next_series(bytes_max, &mut |bucket, key, chunk| {
+            if copied.is_ok() {
+                copied = copy(bucket, key, chunk);
+            }
+        })?;
+        copied.map_err(|error| self.report_damage(error))?;
+        let reader = PartitionState { shared: Arc::clone(&self.shared) }.reader();
+        self.totals.rollups += decoded.write(&reader, &mut self.pending)?;
+        if has_read {
+            self.rows = Some(rows);
+            return Ok(());
+        }
+        self.check(rows)
+    }
+
+    fn add(&mut self, series: Series, window: Hour, stored: StoredRollup) {
+        let period = Period::of_hour(window);
         if self.unfinished.as_ref().is_some_and(|last| last.series != series || last.period != period) {
             self.finish_period();
         }
@@ -155,20 +198,24 @@ impl Exporter {
     fn finish_period(&mut self) {
         let Some(SeriesPeriod { series, period, rollups }) = self.unfinished.take() else { return };
         self.totals += RecordTotals::of(period, &rollups);
-        let records = RollupsRecord::encode_all(period, &series.app(), series.route().as_ref(), &rollups);
+        let records = RollupsRecord::encode_all(period, &series.app(), None, &rollups);
         self.pending.extend(records.into_iter().map(Record::Rollups));
     }
 
     /// Compares the rows with the captured summary. If they differ, the rows are damaged and the node stops.
-    fn check(&mut self, mut rows: RowTotals) -> Result<(), Error> {
+    fn check(&mut self, mut rows: Totals) -> Result<(), Error> {
         rows.digest ^= self.capture.quarantine_digest()?;
         let Err(what) = rows.check(self.capture.summary()) else { return Ok(()) };
         // Not damage: the full disk lost rows that were not flushed. They are still in memory, and are written again.
         if self.shared.rows.losses() != self.losses {
             return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
         }
+        Err(self.report_damage(what))
+    }
+
+    fn report_damage(&self, what: impl std::fmt::Display) -> Error {
         let error = damaged(self.shared.id, &[], what);
         self.shared.report(self.capture.generation(), &error);
-        Err(error)
+        error
     }
 }

@@ -1,11 +1,10 @@
-//! Writes changes from memory to the row store: one batch for each partition, then one flush for all.
+//! Writes changes from memory to the disk: for each partition its new segments and one batch of rows, then one flush for all.
 //!
 //! The changes are captured under the locks, which copies pointers only, and stay readable in memory until they are durable.
 //! Entries are applied meanwhile. What they change is written the next time.
 
 use super::error::Error;
-use super::rows::series::Bucket;
-use super::rows::{RowBatch, flush_since, prefix_end};
+use super::rows::{RowBatch, flush_since};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
@@ -13,6 +12,7 @@ use crate::dedup::{IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
+use crate::segments::list::ListChanges;
 use crate::snapshot::overlay::Overlay;
 use crate::state::load::encode_current;
 use crate::state::quarantine;
@@ -20,8 +20,7 @@ use crate::state::recent::{Amount, Changes, Recent, SeriesRows};
 use crate::state::summary::StateSummary;
 use cluster_base::environment::lock;
 use cluster_base::history::{self, Observation};
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -120,6 +119,8 @@ impl Flush {
     fn written(mut self) {
         if let Some(captured) = self.captured.take() {
             self.shared.written(captured);
+            // If this fails, the next compaction tries again and reports the error.
+            let _ = self.shared.remove_unlisted();
         }
     }
 }
@@ -138,6 +139,7 @@ struct Captured {
     generation: Generation,
     summary: StateSummary,
     taken: Changes,
+    segments: ListChanges,
     /// Those that are not durable yet.
     tombstones: Tombstones,
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
@@ -226,7 +228,7 @@ impl PartitionState {
         Backlog {
             since: inner.behind_since,
             dirty_rows: inner.dirty_rows(),
-            dirty_bytes: inner.recent_dirty.bytes,
+            dirty_bytes: inner.dirty().bytes,
             log_bytes: inner.consumed_bytes - inner.durable_bytes,
         }
     }
@@ -234,12 +236,6 @@ impl PartitionState {
     /// Flushes this partition alone; see [`super::Store::flush`].
     pub async fn flush(&self) -> Result<(), Error> {
         flush(lock_rows(vec![self.clone()]).await).await.map(|_| ())
-    }
-
-    /// The released name of [`PartitionState::flush`].
-    #[doc(hidden)]
-    pub async fn write_out(&self) -> Result<(), Error> {
-        self.flush().await
     }
 }
 
@@ -257,6 +253,7 @@ impl Inner {
             generation: self.generation,
             summary: self.summary.clone(),
             taken: Changes::default(),
+            segments: self.segments.take_changes(),
             tombstones,
             producers,
             edges,
@@ -269,6 +266,7 @@ impl Inner {
     /// Marks all that was captured as changed again, because it may not be in the rows.
     fn not_written(&mut self, captured: Captured, recent: &mut Recent) {
         recent.not_written();
+        self.segments.not_written(captured.segments);
         self.has_failed_write = true;
         self.recent_dirty = recent.dirty();
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
@@ -299,7 +297,6 @@ impl Shared {
         }
         let (mut all, mut others) = (captured.taken.series.iter(), Some(self.other_rows(captured)?));
         let rows = others.as_ref().map_or(0, RowBatch::len) + captured.taken.rows();
-        let mut empty_buckets = BTreeMap::new();
         let next_part = || {
             let (mut part, rest) = (RowBatch::default(), others.take()?);
             while part.bytes() < PART_BYTES || rest.is_indivisible() {
@@ -310,7 +307,7 @@ impl Shared {
                     part.extend(rest);
                     return Some(Ok(part));
                 };
-                if let Err(error) = self.pack(captured, series, &mut empty_buckets, &mut part) {
+                if let Err(error) = self.pack(captured, series, &mut part) {
                     return Some(Err(error));
                 }
             }
@@ -322,30 +319,13 @@ impl Shared {
     }
 
     /// Adds the blocks that a series' changed rollups make to a batch. Blocks.
-    ///
-    /// `empty_buckets`: whether the store has no rows in a bucket, as far as that is known. It saves an import two lookups for each series.
-    fn pack(
-        &self,
-        captured: &Captured,
-        (series, rows): &SeriesRows,
-        empty_buckets: &mut BTreeMap<Bucket, bool>,
-        batch: &mut RowBatch,
-    ) -> Result<(), Error> {
+    fn pack(&self, captured: &Captured, (series, rows): &SeriesRows, batch: &mut RowBatch) -> Result<(), Error> {
         let changed: Vec<_> = rows.iter().map(|(hour, row)| (*hour, &**row.stored())).collect();
         let (blocks, running) = (self.blocks(captured.generation), Some(captured.summary.running_hour()));
-        let is_new = match series.bucket().map(|bucket| empty_buckets.entry(bucket)) {
-            None => false,
-            Some(Entry::Occupied(known)) => *known.get(),
-            Some(Entry::Vacant(unknown)) => {
-                let prefix = unknown.key().prefix();
-                *unknown.insert(blocks.first_in(&prefix, &prefix_end(&prefix))?.is_none())
-            }
-        };
-        let mut packing = Packing { blocks, running, batch };
-        if is_new { packing.replace(series, &[], &changed) } else { packing.put(series, &changed) }
+        Packing { blocks, running, batch }.put(series, &changed)
     }
 
-    /// The changes of all rows but rollups. Blocks.
+    /// Writes the new segments, and returns the changes of all rows but the hours of apps. Blocks.
     fn other_rows(&self, captured: &Captured) -> Result<RowBatch, Error> {
         let (mut batch, generation) = (RowBatch::default(), captured.generation);
         if !captured.taken.quarantined.is_empty() {
@@ -360,6 +340,7 @@ impl Shared {
                 .into_iter()
                 .for_each(|(suffix, value)| batch.put(self.key(generation, &suffix), value));
         }
+        self.write_segments(&captured.segments, generation, &mut batch)?;
         for tombstone in &captured.tombstones.0 {
             batch.put(self.key(generation, &keys::tombstone(tombstone.offset)), tombstone.encode());
         }
@@ -407,7 +388,7 @@ impl Shared {
         inner.recent_dirty = recent.dirty();
         inner.durable = captured.summary.durable();
         inner.durable_bytes = captured.consumed_bytes;
-        inner.durable_minutes_from = captured.summary.minutes_from();
+        inner.segments.written(captured.segments);
         let position = inner.durable.position;
         drop(inner);
         drop(recent);

@@ -1,4 +1,4 @@
-//! The replicated state machine of a partition: deduplication, and the stored rollups in sled.
+//! The replicated state machine of a partition: deduplication, the hours of apps in sled, and routes and minutes in segments.
 //!
 //! ```text
 //!   committed entries ──▶ apply ──▶ memory ──▶ flush ──▶ rows on disk
@@ -19,14 +19,15 @@
 //! - Replicas with equal `consumed` have equal [`Digest`]s, no matter when they restarted, flushed or installed a snapshot.
 //! - A broken invariant, such as an event that is not accounted for or a damaged row, stops the node. It never becomes a response.
 //!
-//! When a node finds a damaged row, it leaves a marker in the data directory and stops. At the next start that partition is empty, and
+//! When a node finds a damaged row or segment, it leaves a marker in the data directory and stops. At the next start that partition is empty, and
 //! is rebuilt from the log or from a peer's snapshot. A store that does not open is moved aside, and all its partitions are rebuilt.
 //! sled may open damaged files without an error, so each partition is read completely some time after it was opened, and compared with
 //! its digest.
 //!
-//! Reading order: `dedup`, `state`, `blocks`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`.
+//! Reading order: `dedup`, `state`, `blocks`, `segments`, `flush`, `rows`, `snapshot`, `read`, `maintenance`, `delete`, `export`.
 
 mod blocks;
+mod compat;
 mod dedup;
 mod delete;
 mod error;
@@ -35,6 +36,7 @@ mod flush;
 mod maintenance;
 mod read;
 pub mod rows;
+mod segments;
 mod snapshot;
 mod state;
 mod store;
@@ -43,9 +45,11 @@ mod tests;
 
 pub use dedup::{EDGE_SPAN, SEQUENCES_MIN};
 pub use error::Error;
-pub use export::Exporter;
+pub use export::{Exporter, SeriesLayout};
 pub use flush::{Backlog, Policy};
 pub use read::Reader;
+pub use read::scan::scan_totals;
+pub use segments::file::SEGMENTS_DIRECTORY;
 pub use state::breakdowns::StoredMinutes;
 pub use state::recent_row::RecentRow;
 pub use state::summary::Digest;

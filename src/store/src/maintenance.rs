@@ -1,4 +1,5 @@
-//! What is done in the background once a partition has been opened: its rows are verified, and blocks that are not full are joined.
+//! What is done in the background once a partition has been opened: its data is verified, converted rows are removed, and blocks
+//! that are not full are joined.
 //!
 //! Joining is what brings a store with one row for each hour into blocks. It changes no rollup and keeps no state: each step is one
 //! batch, and after a crash it begins again and finds less to do.
@@ -40,6 +41,7 @@ impl PartitionState {
                     is_verified = true;
                     tracing::debug!(partition = self.shared.id.0, "verified the stored rollups");
                 }
+                self.remove_converted_rows().await?;
                 self.join_blocks().await
             };
             match work.await {
@@ -55,7 +57,8 @@ impl PartitionState {
     pub async fn verify(&self) -> Result<Digest, Error> {
         let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
         let losses = shared.rows.losses();
-        let (state, mut checker) = (self.clone(), Checker::new(shared.lock().identities_at_consumed.limits().clone()));
+        let (state, mut checker) =
+            (self.clone(), Checker::new(shared.lock().identities_at_consumed.limits().clone(), &shared.sketch));
         let mut capture = tasks.blocking(move || state.capture()).await?;
         capture.limit_kept_bytes(OVERLAY_BYTES_MAX);
         let said = capture.summary().digest();

@@ -11,6 +11,7 @@ use crate::rows::guarded::GuardedRows;
 use crate::rows::journal::JournalRows;
 use crate::rows::sled::{SledRows, opening};
 use crate::rows::{journal, keys};
+use crate::segments::file::{self, Files};
 use crate::snapshot::install::remove_some;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, is_exhausted, lock};
@@ -31,6 +32,9 @@ pub const DIRECTORY: &str = "rollups";
 
 /// How often to check whether a flush is due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long compactions pause when the disk has no room for them.
+const COMPACTION_PAUSE: Duration = Duration::from_secs(30);
 
 /// How long a store that was moved aside is kept.
 const ASIDE_MS: u64 = 7 * 24 * MS_PER_HOUR;
@@ -105,6 +109,7 @@ impl Store {
         let store = Store { shared: Arc::new(shared) };
         let writer = store.clone();
         environment.tasks.spawn("rollup write-out", async move { writer.run_flushes().await });
+        environment.tasks.spawn("segment compaction", store.clone().run_compactions());
         Ok(store)
     }
 
@@ -171,6 +176,8 @@ impl Store {
         self.divide_memory();
         let exclusive = Arc::clone(&state.shared.writing).lock_owned().await;
         state.shared.lock().condition = Condition::Closed;
+        // A compaction ends after its current step. Until then it may create or remove a file.
+        drop(state.shared.compacting.lock().await);
         Some(exclusive)
     }
 
@@ -184,18 +191,21 @@ impl Store {
         self.lock().values().cloned().collect()
     }
 
-    /// Closes a partition and removes all its rows, because this node no longer has a replica of it. If the disk is full, some
+    /// Closes a partition and removes all its rows and segments, because this node no longer has a replica of it. If the disk is full, some
     /// rows may stay. After any other error the node stops, because all partitions share the store.
     pub async fn remove_partition(&self, id: PartitionId) -> Result<(), Error> {
         let _exclusive = self.close_partition(id).await;
-        let rows = Arc::clone(&self.shared.rows);
+        let (rows, disk) = (Arc::clone(&self.shared.rows), Arc::clone(&self.shared.environment.disk));
         let removed = self.shared.environment.tasks.blocking(move || {
             rows.finish_interrupted()?;
             let losses = rows.losses();
             // The first row names the current generation. Without it, rows that a crash leaves behind do not count.
             let (from, to) = (keys::current(id), keys::partition_end(id));
             while remove_some(&*rows, &from, &to)? > 0 {}
-            Ok::<_, Error>(flush_since(&*rows, losses)?)
+            flush_since(&*rows, losses)?;
+            let (files, numbers) = Files::open(&disk, id)?;
+            numbers.into_iter().try_for_each(|number| files.remove(number))?;
+            Ok::<_, Error>(files.sync()?)
         });
         removed.await.inspect_err(|error| match error {
             Error::Rows(error) if is_exhausted(error) => {}
@@ -213,18 +223,6 @@ impl Store {
         self.shared.requested.notify_one();
     }
 
-    /// The released name of [`Store::flush`].
-    #[doc(hidden)]
-    pub async fn write_out(&self) -> Result<usize, Error> {
-        self.flush().await
-    }
-
-    /// The released name of [`Store::request_flush`].
-    #[doc(hidden)]
-    pub fn request_write_out(&self) {
-        self.request_flush();
-    }
-
     /// Removes erased and expired rollups from the rows of all partitions, as far as that is possible now.
     pub async fn sweep(&self) {
         self.sweep_and_list().await;
@@ -236,6 +234,9 @@ impl Store {
         for state in self.partitions() {
             match state.sweep().await {
                 Ok(selections) => erased.extend(selections),
+                Err(Error::Rows(error)) if !is_exhausted(&error) && !self.shared.is_closing.load(Ordering::Relaxed) => {
+                    self.shared.environment.tasks.fail(format!("cannot delete erased rollups: {error}"));
+                }
                 Err(error) => tracing::info!(partition = state.id().0, %error, "postponed deleting erased rollups"),
             }
         }
@@ -344,6 +345,24 @@ impl Store {
         }
     }
 
+    /// Compacts the segments of all partitions, one at a time, until the node stops.
+    async fn run_compactions(self) {
+        loop {
+            let mut pause = LOOK_INTERVAL;
+            for state in self.partitions() {
+                match state.compact_segments().await {
+                    Ok(()) | Err(Error::Closed) => {}
+                    Err(Error::Rows(error)) if is_exhausted(&error) => {
+                        tracing::warn!(partition = state.id().0, %error, "cannot merge segments; retrying later");
+                        pause = COMPACTION_PAUSE;
+                    }
+                    Err(error) => return self.shared.environment.tasks.fail(format!("cannot merge segments: {error}")),
+                }
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, PartitionState>> {
         lock(&self.shared.partitions)
     }
@@ -359,6 +378,7 @@ impl StoreShared {
 
 fn open_rows(environment: &Environment, engine: &Engine, metrics: &StoreMetrics) -> io::Result<Arc<dyn RowStore>> {
     let (disk, now_ms) = (&environment.disk, environment.clock.now_ms());
+    file::create_directory(&**disk)?;
     let (damage, directory) = (Damage::of_store(environment), Path::new(DIRECTORY));
     if damage.is_known()? {
         tracing::error!(

@@ -3,10 +3,12 @@
 mod backups;
 mod blocks;
 mod breakdowns;
+mod conversion;
 mod crashes;
 pub(crate) mod disk;
 mod erasures;
 mod reads;
 mod replicas;
+mod segments;
 mod store;
 mod world;

@@ -97,6 +97,10 @@ pub fn hourmark(arguments: &[&str]) -> Output {
     Command::new(binary()).args(arguments).stdin(Stdio::null()).output().unwrap()
 }
 
+fn is_ready_line(line: &str) -> bool {
+    line.starts_with("ready node=") || line.contains(READY_IN_JSON)
+}
+
 /// A node's process.
 pub struct Node {
     pub http: String,
@@ -163,8 +167,7 @@ impl Node {
             if let Some(status) = self.child.as_mut()?.try_wait().unwrap() {
                 panic!("the node ended with {status}:\n{log}");
             }
-            let is_ready = |line: &str| line.starts_with("ready node=") || line.contains(READY_IN_JSON);
-            log[usize::try_from(offset).unwrap()..].lines().any(is_ready).then_some(())
+            log[usize::try_from(offset).unwrap()..].lines().any(is_ready_line).then_some(())
         });
     }
 
@@ -206,6 +209,29 @@ impl Node {
         child.wait().unwrap()
     }
 
+    /// Starts it, and kills it with SIGKILL as soon as `is_due` holds for what it has logged since, or when it serves.
+    pub fn kill_while_starting(&mut self, mut is_due: impl FnMut(&str) -> bool) {
+        let offset = usize::try_from(self.launch()).unwrap();
+        let deadline = Instant::now() + HANG_GUARD;
+        // The moment may last only a millisecond, so this loop does not pause as `eventually` does.
+        loop {
+            let bytes = std::fs::read(&self.log).unwrap();
+            let log = String::from_utf8_lossy(&bytes[offset..]);
+            let child = self.child.as_mut().expect("the node was launched");
+            if let Some(status) = child.try_wait().unwrap() {
+                panic!("the node ended with {status}:\n{log}");
+            }
+            if is_due(&log) || log.lines().any(is_ready_line) {
+                child.kill().unwrap();
+                child.wait().unwrap();
+                self.child = None;
+                return;
+            }
+            assert!(Instant::now() < deadline, "did not come: the ready line");
+            std::thread::yield_now();
+        }
+    }
+
     pub fn get(&self, path: &str) -> Option<Answer> {
         request(&self.http, "GET", path, &[], &[])
     }
@@ -220,7 +246,7 @@ impl Node {
     /// Waits until the node stores errors, routes and minutes.
     pub fn wait_for_breakdowns(&self) {
         eventually("the highest feature level", || {
-            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 7)
+            self.get("/v1/cluster").filter(|response| response.body["feature_level"] == 8)
         });
     }
 

@@ -2,7 +2,7 @@
 //! difference.
 
 use super::seal;
-use hourmark::format::{Record, RecordTotals, RestoreAction, RestoreId, RestoreStep, RollupsRecord};
+use hourmark::format::{Record, RestoreAction, RestoreId, RestoreStep, RollupsRecord};
 use hourmark_backup::Sha256;
 use hourmark_backup::chunk::ChunkReference;
 use hourmark_backup::manifest::Manifest;
@@ -35,8 +35,9 @@ fn check_manifest(file: &[u8]) {
 
 fn check_record(record: &Record) {
     let Record::Rollups(record) = record else { return };
+    let totals = hourmark_model::segment::record_totals(record);
     let Ok(rollups) = record.decode() else { return };
-    assert_eq!(RecordTotals::of(record.period, &rollups).rollups, rollups.len() as u64);
+    assert_eq!(totals.map(|totals| totals.rollups), Ok(rollups.len() as u64));
     let encoded = RollupsRecord::encode_all(record.period, &record.app, record.route.as_ref(), &rollups);
     let again: Vec<_> = encoded.iter().flat_map(|record| record.decode().expect("it was just written")).collect();
     assert_eq!(again, rollups);

@@ -3,7 +3,8 @@
 
 use super::{seal, seal_as};
 use bytes::Bytes;
-use hourmark::format::{Checkpoint, Entry, Token};
+use hourmark::format::{Checkpoint, CheckpointReader, Entry, Token};
+use hourmark_model::segment;
 
 pub fn check(bytes: &[u8]) {
     check_entry(Bytes::copy_from_slice(bytes));
@@ -22,6 +23,13 @@ pub fn check(bytes: &[u8]) {
     if let Ok((checkpoint, breakdowns)) = Checkpoint::decode_with(&seal_as(2, bytes)) {
         let encoded = checkpoint.encode_with(breakdowns.as_ref());
         assert_eq!(Checkpoint::decode_with(&encoded), Ok((checkpoint, breakdowns)));
+    }
+    if let Ok(reader) = CheckpointReader::new(seal_as(3, bytes))
+        && let Ok(Some(runs)) = segment::checkpoint_runs(&reader)
+    {
+        let entry = segment::checkpoint_entry(reader.head(), reader.limits(), &runs);
+        let again = CheckpointReader::new(entry.slice(1..)).expect("it was just written");
+        assert_eq!(segment::checkpoint_runs(&again), Ok(Some(runs)));
     }
     if let Ok(text) = std::str::from_utf8(bytes)
         && let Ok(token) = text.parse::<Token>()

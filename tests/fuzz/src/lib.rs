@@ -13,6 +13,7 @@ pub mod otlp;
 pub mod readers;
 pub mod rollup;
 pub mod secrets;
+pub mod segment;
 pub mod snapshot;
 
 use async_trait::async_trait;

@@ -24,7 +24,7 @@ use futures::FutureExt;
 use hourmark_metrics::AggregateMetrics;
 use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::{
-    Breakdowns, Checkpoint, CheckpointResult, Consumed, OpenSelection, OpenSeries, OpenTable, OpenWindows,
+    Checkpoint, CheckpointResult, Consumed, OpenSelection, OpenSeries, OpenTable, OpenWindows,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorStatus};
 use std::collections::VecDeque;
@@ -220,9 +220,7 @@ impl State {
                 }
             }
             entries = self.fold(entries).await?;
-            if self.filling.table.bytes() >= self.arguments.settings.checkpoint_bytes
-                || self.filling.erasures.has_command()
-            {
+            if self.filling.table.bytes() >= self.arguments.checkpoint_bytes() || self.filling.erasures.has_command() {
                 self.checkpoint(myself)?;
             }
         }
@@ -299,15 +297,11 @@ impl State {
             ..Checkpoint::default()
         };
         let (windows, sketch) = (table.clone(), self.arguments.settings.sketch.clone());
-        let (partition, limits) = (self.arguments.partition.clone(), self.arguments.minute_limits());
+        let (partition, format) = (self.arguments.partition.clone(), self.arguments.checkpoint_format());
         let encode = move || {
-            let (deltas, cells) = windows.deltas_with_cells(&sketch);
-            let checkpoint = Checkpoint { deltas, quarantined: windows.quarantined().to_vec(), ..head };
+            let (checkpoint, entry) = checkpoint_entry::encode(&head, &windows, format, &sketch);
             partition.check(&checkpoint).map_err(ProposeError::Unfit)?;
-            // Details in the log prove that all nodes support them, even if this node has not heard of that yet.
-            let breakdowns = (limits.is_some() || windows.has_details()).then_some(Breakdowns { limits, cells });
-            let entry = checkpoint_entry::encode(&checkpoint, breakdowns, partition.entry_bytes_max(), &sketch);
-            let (bytes, bytes_max) = (entry.len(), partition.entry_bytes_max());
+            let (bytes, bytes_max) = (entry.len(), format.bytes_max);
             if bytes > bytes_max {
                 return Err(ProposeError::Unfit(format!(
                     "its size of {bytes} bytes exceeds the log's limit of {bytes_max}"
@@ -372,7 +366,7 @@ impl State {
     /// A read waits until all events before it are folded, and with both tables full it would wait for a whole checkpoint. So
     /// while reads are expected, the log is held when the second table is half full. The other half is for what is on its way.
     fn bound_lag(&mut self) {
-        let is_half_full = self.filling.table.bytes() >= self.arguments.settings.checkpoint_bytes / 2;
+        let is_half_full = self.filling.table.bytes() >= self.arguments.checkpoint_bytes() / 2;
         if self.under_way.is_some() && is_half_full {
             self.half_full_at = self.half_full_at.or(self.filling.folded);
         }

@@ -3,6 +3,7 @@
 use super::progress::Progress;
 use crate::partition::Partition;
 use crate::settings::Settings;
+use crate::windows::checkpoint_entry::Format;
 use crate::windows::window_table::WindowTable;
 use cluster_base::environment::Environment;
 use cluster_base::{Offset, Term};
@@ -11,6 +12,9 @@ use hourmark_model::domain::EventTime;
 use hourmark_model::format::MinuteLimits;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A replica that cannot apply runs needs about this many times as much memory for a checkpoint with routes and minutes.
+const CELLS_MEMORY_FACTOR: usize = 8;
 
 /// What an aggregator is started with.
 pub struct Arguments {
@@ -38,6 +42,21 @@ impl Arguments {
     /// Returns which minutes the partition keeps now; `None` while the cluster cannot store any.
     pub fn minute_limits(&self) -> Option<MinuteLimits> {
         Some(MinuteLimits::at(EventTime(self.environment.clock.stamp_ms()).hour(), self.partition.minute_retention()?))
+    }
+
+    /// Returns how a checkpoint has to be written now.
+    pub fn checkpoint_format(&self) -> Format {
+        Format {
+            limits: self.minute_limits().map(|limits| self.partition.minutes_within(limits)),
+            has_runs: self.partition.has_segments(),
+            bytes_max: self.partition.entry_bytes_max(),
+        }
+    }
+
+    /// Returns the size of a table at which it is checkpointed.
+    pub fn checkpoint_bytes(&self) -> usize {
+        let has_cells = !self.partition.has_segments() && self.partition.minute_retention().is_some();
+        self.settings.checkpoint_bytes / if has_cells { CELLS_MEMORY_FACTOR } else { 1 }
     }
 
     /// An empty table for the entries after `folded`.

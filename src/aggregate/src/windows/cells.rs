@@ -2,9 +2,10 @@
 
 use hashbrown::HashTable;
 use hourmark_model::domain::{
-    EventTime, Hour, MINUTES, Minute, Outcome, OutcomeKind, Resolution, ResponseTime, Rollup, SketchConfig, Values,
-    Window,
+    EXACT_VALUES_MAX, EventTime, Hour, MINUTES, Minute, Outcome, OutcomeKind, Resolution, ResponseTime, Rollup,
+    SketchConfig, Values, Window,
 };
+use hourmark_model::segment::Sample;
 use std::ops::Range;
 
 /// The highest number of a route within an app and a table.
@@ -12,7 +13,7 @@ pub const ROUTE_NUMBER_MAX: u32 = (1 << 19) - 1;
 
 /// What a cell counts in a checkpoint's estimate besides its values. That is far more than it takes there, so that many small cells, as
 /// history has them, do not fill the memory of the replicas.
-pub const CELL_BYTES: usize = 64;
+const CELL_BYTES: usize = 64;
 
 /// An hour, a quarter or a minute: its first minute, and two bits that say whether the quarter and the minute are kept apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +22,10 @@ pub struct WindowKey(u32);
 /// A window, and the number of a route (0 for none). Ordered by time first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CellKey(u64);
+
+/// The place of a cell's route in some order of routes, and its window. Ordered by route first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RouteWindow(u64);
 
 /// A buffered event.
 #[derive(Debug, Clone, Copy)]
@@ -80,6 +85,13 @@ impl WindowKey {
         self.start()..Minute(self.start().0 + length.minutes())
     }
 
+    /// Returns the same kind of window at the start of its quarter, if that is kept apart, or else of its hour.
+    #[inline]
+    pub fn at_start(self) -> WindowKey {
+        let length = if self.0 & WindowKey::HAS_QUARTER == 0 { Resolution::Hour } else { Resolution::Quarter };
+        WindowKey(self.0 - ((self.start().0 % length.minutes()) << 2))
+    }
+
     fn start(self) -> Minute {
         Minute(self.0 >> 2)
     }
@@ -103,11 +115,31 @@ impl CellKey {
         self.0 as u32 & ROUTE_NUMBER_MAX
     }
 
+    /// Returns its position among cells that are ordered by route, if its route has this place.
+    #[inline]
+    pub fn by_route(self, route_place: u32) -> RouteWindow {
+        RouteWindow(u64::from(route_place) << 32 | u64::from(self.window().0))
+    }
+
+    /// Returns whether it has a route or a minute.
+    #[inline]
+    pub fn is_breakdown(self) -> bool {
+        self.route() != 0 || self.window().0 & WindowKey::HAS_MINUTE != 0
+    }
+
     /// Returns a hash whose high and low bits both depend on the window and the route.
     #[inline]
-    pub fn hash(self) -> u64 {
+    fn hash(self) -> u64 {
         let product = self.0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         product ^ product >> 32
+    }
+}
+
+impl RouteWindow {
+    /// Returns the place of its route.
+    #[inline]
+    pub fn route_place(self) -> usize {
+        (self.0 >> 32) as usize
     }
 }
 
@@ -124,30 +156,66 @@ impl Pending {
         CellKey(self.key >> 13)
     }
 
+    /// Returns the event without its cell.
+    #[inline]
+    pub fn sample(self) -> Sample {
+        Sample::new(self.value, self.outcome(), self.key & 1 == 1)
+    }
+
+    #[inline]
+    fn in_cell(self, cell: CellKey) -> Pending {
+        Pending { key: cell.0 << 13 | self.key & 0x1fff, ..self }
+    }
+
+    #[inline]
     fn outcome(self) -> Outcome {
         Outcome::from_code(self.key >> 1 & 0xfff).expect("it is the code of an outcome")
     }
 }
 
 impl Cells {
-    /// Records events, each in its cell. Returns about how many more bytes the cells take in a checkpoint.
-    pub fn record(&mut self, events: &mut [Pending], config: &SketchConfig) -> usize {
+    /// Moves all events into their cells. Returns about how many more bytes the cells take in a checkpoint.
+    pub fn record_all(&mut self, events: &mut Vec<Pending>, config: &SketchConfig) -> usize {
+        self.record(events, 0, config)
+    }
+
+    /// Like [`Cells::record_all`], but leaves the events of a route or minute that has too few for a sketch. Most of these never get
+    /// more, and a rollup would only list them at a higher cost.
+    pub fn record_dense(&mut self, events: &mut Vec<Pending>, config: &SketchConfig) -> usize {
+        self.record(events, EXACT_VALUES_MAX, config)
+    }
+
+    fn record(&mut self, events: &mut Vec<Pending>, sparse_max: usize, config: &SketchConfig) -> usize {
         events.sort_unstable_by_key(|event| event.key);
-        let grown = events.chunk_by(|one, other| one.cell() == other.cell()).map(|events| {
-            self.change(events[0].cell(), |rollup| {
-                for alike in events.chunk_by(|one, other| one.key == other.key) {
-                    let late = if alike[0].key & 1 == 1 { alike.len() } else { 0 };
-                    rollup.record_with(alike[0].outcome(), alike.iter().map(|event| event.value), late, config);
-                }
-            })
-        });
-        grown.sum()
+        let (mut start, mut left, mut grown) = (0, 0, 0);
+        while let Some(cell) = events.get(start).map(|event| event.cell()) {
+            let end = start + events[start..].iter().take_while(|event| event.cell() == cell).count();
+            if end - start <= sparse_max && cell.is_breakdown() && self.find(cell).is_none() {
+                events.copy_within(start..end, left);
+                left += end - start;
+            } else {
+                grown += self.change(cell, |rollup| {
+                    for alike in events[start..end].chunk_by(|one, other| one.key == other.key) {
+                        let late = if alike[0].key & 1 == 1 { alike.len() } else { 0 };
+                        rollup.record_with(alike[0].outcome(), alike.iter().map(|event| event.value), late, config);
+                    }
+                });
+            }
+            start = end;
+        }
+        events.truncate(left);
+        grown
+    }
+
+    #[inline]
+    fn find(&self, key: CellKey) -> Option<u32> {
+        self.index.find(key.hash(), |place| self.cells[*place as usize].0 == key).copied()
     }
 
     /// Changes the rollup of a cell, which is added if it is missing. Returns about how many more bytes it takes in a checkpoint.
     pub fn change(&mut self, key: CellKey, change: impl FnOnce(&mut Rollup)) -> usize {
+        let found = self.find(key);
         let cells = &mut self.cells;
-        let found = self.index.find(key.hash(), |place| cells[*place as usize].0 == key).copied();
         let place = found.unwrap_or_else(|| {
             let place = u32::try_from(cells.len()).expect("fewer cells than a checkpoint may have bytes");
             // Most apps have one cell, and a `Vec` would begin with room for four.
@@ -162,24 +230,25 @@ impl Cells {
         encoded_bytes(key, rollup).saturating_sub(bytes_before)
     }
 
-    /// Returns the keys of all cells.
-    pub fn keys(&self) -> impl Iterator<Item = CellKey> {
-        self.cells.iter().map(|(key, _)| *key)
+    /// Returns all cells.
+    pub fn all(&self) -> &[(CellKey, Rollup)] {
+        &self.cells
     }
 
-    /// Returns a copy of the cells that `is_wanted` selects, with those of `pending` recorded in them, ascending.
-    pub fn with_pending(
+    /// Returns new cells, ascending, with the events of these cells and of `pending`. `target` says in which new cell the events of a
+    /// cell count, if in any.
+    pub fn regrouped(
         &self,
         pending: &[Pending],
-        is_wanted: impl Fn(CellKey) -> bool,
+        target: impl Fn(CellKey) -> Option<CellKey>,
         config: &SketchConfig,
     ) -> Vec<(CellKey, Rollup)> {
         let mut copy = Cells::default();
-        for (key, rollup) in self.cells.iter().filter(|(key, _)| is_wanted(*key)) {
-            copy.change(*key, |empty| empty.clone_from(rollup));
+        for (key, rollup) in self.cells.iter().filter_map(|(key, rollup)| Some((target(*key)?, rollup))) {
+            copy.change(key, |sum| if sum.count() == 0 { sum.clone_from(rollup) } else { sum.merge(rollup, config) });
         }
-        let mut pending: Vec<_> = pending.iter().filter(|event| is_wanted(event.cell())).copied().collect();
-        copy.record(&mut pending, config);
+        let mut pending = pending.iter().filter_map(|event| Some(event.in_cell(target(event.cell())?))).collect();
+        copy.record_all(&mut pending, config);
         copy.cells.sort_unstable_by_key(|(key, _)| *key);
         copy.cells
     }
@@ -196,7 +265,8 @@ fn encoded_bytes(key: CellKey, cell: &Rollup) -> usize {
     let failures = cell.part(OutcomeKind::Error).filter(|part| part.count() < cell.count()).map_or(0, own);
     // A value may stand in its quarter and in the sketch of its hour.
     let copies = 1 + usize::from(key.window().quarter().is_some());
-    copies * (own(cell) + failures + 3 * cell.statuses().len())
+    // It stands again in the hour of its route.
+    (copies + usize::from(key.route() != 0)) * (own(cell) + failures + 3 * cell.statuses().len())
 }
 
 #[cfg(test)]

@@ -1,71 +1,143 @@
-//! Encodes a checkpoint within the size limit of the log. Pure.
+//! Encodes the checkpoint of a table within the size limit of the log. Pure.
 //!
-//! The deltas of hours always fit, because batches are limited accordingly. Cells have no such bound: each event can have a minute and a
-//! route of its own. Tables end early enough for any real traffic, but one entry cannot be divided. For the few million bytes of events
-//! that it takes to exceed the limit, less detail is better than a partition that never aggregates again.
+//! The deltas of hours always fit, because batches are limited accordingly. Routes and minutes have no such bound: each event can have a
+//! minute and a route of its own. Tables end early enough for any real traffic, but one entry cannot be divided. For the few million bytes
+//! of events that it takes to exceed the limit, less detail is better than a partition that never aggregates again.
 
+use super::cells::{CellKey, WindowKey};
+use super::open_apps::OpenApp;
+use super::window_table::{ALL_HOURS, WindowTable};
 use bytes::Bytes;
-use hourmark_model::domain::{Rollup, SketchConfig};
-use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry};
-use std::collections::BTreeMap;
+use hourmark_model::domain::SketchConfig;
+use hourmark_model::format::{Breakdowns, Cell, Checkpoint, Entry, MinuteLimits};
+use hourmark_model::segment::{self, RunsWriter};
 
-/// Returns the entry with as much detail as fits into `bytes_max`. It is larger only if the hours alone are.
-pub fn encode(
-    checkpoint: &Checkpoint,
-    breakdowns: Option<Breakdowns>,
-    bytes_max: usize,
+/// What the cluster accepts.
+#[derive(Debug, Clone, Copy)]
+pub struct Format {
+    /// Which minutes are kept; `None` while the cluster cannot store any.
+    pub limits: Option<MinuteLimits>,
+    /// Whether all nodes can apply runs. Older ones need cells.
+    pub has_runs: bool,
+    /// The largest entry.
+    pub bytes_max: usize,
+}
+
+/// What a checkpoint has besides the hours of apps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    RoutesAndMinutes,
+    Routes,
+    Nothing,
+}
+
+/// Returns the checkpoint, and its entry with as much detail as fits. The entry is too large only if the hours alone are.
+///
+/// `head`: the checkpoint without deltas and quarantined entries.
+pub fn encode(head: &Checkpoint, table: &WindowTable, format: Format, sketch: &SketchConfig) -> (Checkpoint, Bytes) {
+    let mut encoded = encode_with(head, table, format, Detail::RoutesAndMinutes, sketch);
+    if encoded.1.len() > format.bytes_max {
+        tracing::warn!(through = head.through, "a checkpoint is too large; its hours will have no minutes");
+        encoded = encode_with(head, table, format, Detail::Routes, sketch);
+    }
+    if encoded.1.len() > format.bytes_max {
+        tracing::warn!(through = head.through, "a checkpoint is still too large; its events will have no routes");
+        encoded = encode_with(head, table, format, Detail::Nothing, sketch);
+    }
+    encoded
+}
+
+fn encode_with(
+    head: &Checkpoint,
+    table: &WindowTable,
+    format: Format,
+    detail: Detail,
     sketch: &SketchConfig,
-) -> Bytes {
-    let entry = Entry::encode_checkpoint(checkpoint, breakdowns.as_ref());
-    let Some(mut breakdowns) = breakdowns.filter(|_| entry.len() > bytes_max) else { return entry };
-    tracing::warn!(through = checkpoint.through, "a checkpoint is too large; its hours will have no minutes");
-    breakdowns.cells.iter_mut().for_each(|cells| *cells = without_minutes(std::mem::take(cells), sketch));
-    let entry = Entry::encode_checkpoint(checkpoint, Some(&breakdowns));
-    if entry.len() <= bytes_max {
-        return entry;
+) -> (Checkpoint, Bytes) {
+    let mut checkpoint = Checkpoint { quarantined: table.quarantined().to_vec(), ..head.clone() };
+    let (mut runs, mut cells) = (RunsWriter::new(sketch), Vec::new());
+    for app in table.sorted_apps() {
+        for (hour, mut delta, has_minutes) in app.deltas(&ALL_HOURS, sketch) {
+            delta.set_has_minutes(has_minutes && format.has_runs && detail == Detail::RoutesAndMinutes);
+            checkpoint.deltas.push((app.id.clone(), hour, delta));
+        }
+        if format.has_runs { add_runs(app, detail, &mut runs) } else { add_cells(app, detail, &mut cells, sketch) }
     }
-    tracing::warn!(through = checkpoint.through, "a checkpoint is still too large; its events will have no routes");
-    breakdowns.cells.clear();
-    Entry::encode_checkpoint(checkpoint, Some(&breakdowns))
+    if format.has_runs {
+        let entry = segment::checkpoint_entry(&checkpoint, format.limits, &runs.finish());
+        return (checkpoint, entry);
+    }
+    // Details in the log prove that all nodes support them, even if this node has not heard of that yet.
+    let has_cells = format.limits.is_some() || table.has_details();
+    let breakdowns = has_cells.then_some(Breakdowns { limits: format.limits, cells });
+    let entry = Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref());
+    (checkpoint, entry)
 }
 
-fn without_minutes(cells: Vec<Cell>, sketch: &SketchConfig) -> Vec<Cell> {
-    let mut routes: BTreeMap<_, Rollup> = BTreeMap::new();
-    for cell in cells.into_iter().filter(|cell| cell.route.is_some()) {
-        routes.entry(cell.route).or_default().merge_whole(&cell.rollup, sketch);
+fn add_runs(app: &OpenApp, detail: Detail, runs: &mut RunsWriter) {
+    let (cells, pending) = app.contents();
+    if !app.keys().any(|key| detail.has(key)) {
+        return;
     }
-    routes.into_iter().map(|(route, rollup)| Cell { route, minute: None, rollup }).collect()
+    let routes = app.routes.by_name();
+    let mut places = vec![0; routes.len()];
+    (0..).zip(&routes).for_each(|(place, number)| places[*number as usize] = place);
+    let position = |key: CellKey| detail.has(key).then(|| key.by_route(places[key.route() as usize]));
+
+    let mut cells: Vec<_> =
+        cells.iter().filter_map(|(key, cell)| Some((position(*key)?, key.window(), cell))).collect();
+    cells.sort_unstable_by_key(|(position, ..)| *position);
+    let mut events: Vec<_> = pending.iter().filter_map(|event| Some((position(event.cell())?, *event))).collect();
+    events.sort_unstable_by_key(|(position, _)| *position);
+
+    let (mut cells, mut events) = (cells.into_iter().peekable(), &events[..]);
+    let (mut route, mut samples) = (None, Vec::new());
+    while let Some(next) = cells.peek().map(|cell| cell.0).into_iter().chain(events.first().map(|event| event.0)).min()
+    {
+        if route.replace(next.route_place()) != Some(next.route_place()) {
+            runs.begin_series(&app.id, app.routes.get(routes[next.route_place()]));
+        }
+        if let Some((_, window, cell)) = cells.next_if(|cell| cell.0 == next) {
+            runs.add_rollup(window.hour(), detail.minute(window), cell).expect("the rollup was recorded here");
+            continue;
+        }
+        let window = events[0].1.cell().window();
+        samples.clear();
+        samples.extend(events.iter().take_while(|event| event.0 == next).map(|(_, event)| event.sample()));
+        events = &events[samples.len()..];
+        runs.add_samples(window.hour(), detail.minute(window), &samples);
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use hourmark_model::domain::{AppId, Hour, ResponseTime, Route};
+/// Adds the cells of each of the app's hours.
+fn add_cells(app: &OpenApp, detail: Detail, cells: &mut Vec<Vec<Cell>>, sketch: &SketchConfig) {
+    let window_of =
+        |key: CellKey| if detail == Detail::RoutesAndMinutes { key.window() } else { key.window().at_start() };
+    let mut last_hour = None;
+    for (key, rollup) in app.cells(|key| Some(CellKey::new(window_of(key), key.route())), sketch) {
+        if last_hour.replace(key.window().hour()) != Some(key.window().hour()) {
+            cells.push(Vec::new());
+        }
+        if detail.has(key) {
+            let cell =
+                Cell { route: app.routes.get(key.route()).cloned(), minute: detail.minute(key.window()), rollup };
+            cells.last_mut().expect("it was just added").push(cell);
+        }
+    }
+}
 
-    #[test]
-    fn minutes_and_then_routes_give_way_but_the_hour_stays_whole() {
-        let sketch = SketchConfig::default();
-        let (mut hour, mut cells) = (Rollup::default(), Vec::new());
-        for number in 0..120 {
-            let mut rollup = Rollup::default();
-            rollup.record(ResponseTime(number), false, &sketch);
-            hour.merge(&rollup, &sketch);
-            cells.push(Cell {
-                route: Route::new(&format!("/{}", number / 60)),
-                minute: Some(number as u8 % 60),
-                rollup,
-            });
+impl Detail {
+    #[inline]
+    fn has(self, key: CellKey) -> bool {
+        match self {
+            Detail::RoutesAndMinutes => key.is_breakdown(),
+            Detail::Routes => key.route() != 0,
+            Detail::Nothing => false,
         }
-        let checkpoint =
-            Checkpoint { deltas: vec![(AppId::new("a").unwrap(), Hour(1), hour)], ..Checkpoint::default() };
-        let mut bytes_max = usize::MAX;
-        for cells_left in [120, 2, 0] {
-            let entry =
-                encode(&checkpoint, Some(Breakdowns { limits: None, cells: vec![cells.clone()] }), bytes_max, &sketch);
-            let (decoded, breakdowns) = Checkpoint::decode_with(Entry::checkpoint(&entry).unwrap()).unwrap();
-            assert_eq!((&decoded, breakdowns.unwrap().cells[0].len()), (&checkpoint, cells_left));
-            assert!(entry.len() <= bytes_max);
-            bytes_max = entry.len() - 1;
-        }
+    }
+
+    #[inline]
+    fn minute(self, window: WindowKey) -> Option<u8> {
+        window.minute().filter(|_| self == Detail::RoutesAndMinutes)
     }
 }

@@ -97,7 +97,7 @@ impl Filling {
             return self.table.is_empty() || !counts();
         }
         let bytes = self.table.bytes();
-        let is_full = bytes >= arguments.settings.checkpoint_bytes;
+        let is_full = bytes >= arguments.checkpoint_bytes();
         let ratio = if Entry::checkpoint(payload).is_some() { 1 } else { DELTA_RATIO };
         let fits =
             |ratio| CHECKPOINT_HEAD_BYTES + 2 * bytes + ratio * payload.len() <= arguments.partition.entry_bytes_max();

@@ -2,14 +2,14 @@
 //!
 //! Events are first buffered beside their app's windows, and recorded once there are some hundred. An entry often has a few
 //! events of an app, each of another hour, and each window that is touched has to be loaded from memory. Recording many events at
-//! once touches each window once, which makes folding cheaper.
+//! once touches each window once, which makes folding cheaper. The events of quiet routes and minutes stay in the buffer, and go from
+//! there into a checkpoint's runs.
 
-use super::cells::{CELL_BYTES, CellKey, Cells, Pending, WindowKey};
+use super::cells::{CellKey, Cells, Pending, WindowKey};
 use super::routes::OpenRoutes;
 use cluster_base::environment::lock;
 use hashbrown::HashTable;
 use hourmark_model::domain::{AppId, Hour, Outcome, ResponseTime, Rollup, SketchConfig};
-use hourmark_model::format::Cell;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
@@ -21,6 +21,15 @@ pub const PENDING_MAX: usize = 256;
 /// window. Never less than half of what they really add.
 const PENDING_BYTES: usize = 4;
 const PENDING_RUN_BYTES: usize = 4;
+
+/// The same for a run of events with routes or outcomes.
+const DETAILED_RUN_BYTES: usize = 12;
+
+/// The same for an entry of a run, besides its key.
+const ENTRY_BYTES: usize = 6;
+
+/// After recording, the buffer may grow to this many times the events that stayed in it. So each is sorted less than twice on average.
+const PENDING_GROWTH: usize = 4;
 
 /// Apps in the order they came.
 #[derive(Debug, Default)]
@@ -44,8 +53,11 @@ pub struct OpenApp {
     pending: Vec<Pending>,
     /// How many runs of events of one window `pending` has.
     pending_runs: usize,
-    /// A bit for the hash of each cell that `pending` has events with details for. Routes alternate, so runs would count too many.
-    pending_cells: [u64; 4],
+    /// How many events stayed in `pending` when it was last recorded.
+    sparse: usize,
+    has_details: bool,
+    /// A bit for each hour that has minutes, modulo 128. Each has an entry with the app's name in a checkpoint.
+    minute_hours: u128,
 }
 
 impl OpenApps {
@@ -115,7 +127,9 @@ impl OpenApps {
             cells: Cells::default(),
             pending: Vec::new(),
             pending_runs: 0,
-            pending_cells: [0; 4],
+            sparse: 0,
+            has_details: false,
+            minute_hours: 0,
         });
         self.index.insert_unique(hash, place, |place| self::hash(self.apps[*place as usize].id.as_str()));
         place
@@ -123,30 +137,34 @@ impl OpenApps {
 }
 
 impl OpenApp {
-    /// Buffers events without details.
+    /// Buffers an event.
     #[inline]
-    pub fn add(&mut self, events: impl Iterator<Item = Pending>) {
-        let before = self.pending.len();
-        self.pending.extend(events);
-        let pairs = self.pending[before.saturating_sub(1)..].windows(2);
-        let changes = pairs.filter(|pair| pair[0].cell().window() != pair[1].cell().window());
-        self.pending_runs += changes.count() + usize::from(before == 0 && !self.pending.is_empty());
+    pub fn add(&mut self, event: Pending) {
+        self.note_window(event.cell().window());
+        self.pending.push(event);
     }
 
     /// Buffers one or more events of one window, without details.
     #[inline]
     pub fn add_to_window(&mut self, window: WindowKey, is_late: bool, values: impl Iterator<Item = ResponseTime>) {
-        self.pending_runs += usize::from(self.pending.last().is_none_or(|last| last.cell().window() != window));
+        self.note_window(window);
         let cell = CellKey::new(window, 0);
         self.pending.extend(values.map(|value| Pending::new(cell, Outcome::UNKNOWN, is_late, value)));
     }
 
-    /// Buffers an event that has a route or an outcome.
+    /// Notes that it gets events with routes or outcomes.
+    pub fn expect_details(&mut self) {
+        self.has_details = true;
+    }
+
     #[inline]
-    pub fn add_detailed(&mut self, event: Pending) {
-        let bit = event.cell().hash() >> 56;
-        self.pending_cells[bit as usize / 64] |= 1 << (bit % 64);
-        self.add(std::iter::once(event));
+    fn note_window(&mut self, window: WindowKey) {
+        if self.pending.last().is_none_or(|last| last.cell().window() != window) {
+            self.pending_runs += 1;
+            if window.minute().is_some() {
+                self.minute_hours |= 1 << (window.hour().0 % u128::BITS);
+            }
+        }
     }
 
     /// Merges the rollup of a sampled event into its cell. Returns about how many more bytes that takes in a checkpoint.
@@ -156,49 +174,58 @@ impl OpenApp {
 
     /// An estimate of the bytes that the buffered events and the names of routes add to a checkpoint, never less than half of them.
     pub fn pending_bytes(&self) -> usize {
-        let window = self.pending.last().map(|event| event.cell().window());
-        // An event may stand in its quarter and in the sketch of its hour, and a run of events in its hour and in its minute.
-        let event_copies = 1 + usize::from(window.is_some_and(|window| window.quarter().is_some()));
-        let run_copies = 1 + usize::from(window.is_some_and(|window| window.minute().is_some()));
-        let cells: u32 = self.pending_cells.iter().map(|bits| bits.count_ones()).sum();
-        event_copies * PENDING_BYTES * self.pending.len()
-            + run_copies * PENDING_RUN_BYTES * self.pending_runs
-            + CELL_BYTES * cells as usize
+        let has_quarter = self.pending.last().is_some_and(|event| event.cell().window().quarter().is_some());
+        // An event may stand in its quarter, in the sketch of its hour, and in the hour of its route.
+        let copies = 1 + usize::from(has_quarter) + usize::from(self.has_details);
+        let run_bytes = if self.has_details { DETAILED_RUN_BYTES } else { PENDING_RUN_BYTES };
+        copies * PENDING_BYTES * self.pending.len()
+            + run_bytes * self.pending_runs
+            + (ENTRY_BYTES + self.id.as_str().len() / 2) * self.minute_hours.count_ones() as usize
             + self.routes.bytes()
     }
 
-    /// How many events are buffered.
-    pub fn pending(&self) -> usize {
-        self.pending.len()
+    /// Returns how many more events may be buffered before they are recorded, if at least `pending_max` are buffered in all.
+    pub fn room(&self, pending_max: usize) -> usize {
+        pending_max.max(PENDING_GROWTH * self.sparse).saturating_sub(self.pending.len())
     }
 
-    /// Records the buffered events in their cells. Returns about how many more bytes these take in a checkpoint.
-    pub fn record_pending(&mut self, config: &SketchConfig) -> usize {
-        let bytes = self.cells.record(&mut self.pending, config);
-        self.pending.clear();
+    /// Records all buffered events in their cells. Returns about how many more bytes these take in a checkpoint.
+    pub fn record_all(&mut self, config: &SketchConfig) -> usize {
         self.pending_runs = 0;
-        self.pending_cells = [0; 4];
+        self.cells.record_all(&mut self.pending, config)
+    }
+
+    /// Like [`OpenApp::record_all`], but the events of quiet routes and minutes stay buffered.
+    pub fn record_dense(&mut self, config: &SketchConfig) -> usize {
+        let bytes = self.cells.record_dense(&mut self.pending, config);
+        self.sparse = self.pending.len();
+        self.pending_runs = self.pending.chunk_by(|one, next| one.cell().window() == next.cell().window()).count();
         bytes
     }
 
-    /// Returns the cells that `is_wanted` selects, ascending, buffered events included.
-    pub fn cells(&self, is_wanted: impl Fn(CellKey) -> bool, config: &SketchConfig) -> Vec<(CellKey, Rollup)> {
-        self.cells.with_pending(&self.pending, is_wanted, config)
+    /// Returns the recorded cells, in no order, and the buffered events.
+    pub fn contents(&self) -> (&[(CellKey, Rollup)], &[Pending]) {
+        (self.cells.all(), &self.pending)
     }
 
-    /// Returns the deltas of these hours, ascending, each with the cells that have a route or a minute.
-    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup, Vec<Cell>)> {
-        let mut deltas: Vec<(Hour, Rollup, Vec<Cell>)> = Vec::new();
-        for (key, rollup) in self.cells(|key| hours.contains(&key.window().hour()), config) {
-            let (window, route) = (key.window(), self.routes.get(key.route()));
+    /// Returns cells with all its events, ascending. `target` says in which of them the events of a cell count, if in any.
+    pub fn cells(&self, target: impl Fn(CellKey) -> Option<CellKey>, config: &SketchConfig) -> Vec<(CellKey, Rollup)> {
+        self.cells.regrouped(&self.pending, target, config)
+    }
+
+    /// Returns the deltas of these hours, ascending, each with whether all its events have a minute.
+    pub fn deltas(&self, hours: &Range<Hour>, config: &SketchConfig) -> Vec<(Hour, Rollup, bool)> {
+        let mut deltas: Vec<(Hour, Rollup, bool)> = Vec::new();
+        let target =
+            |key: CellKey| hours.contains(&key.window().hour()).then(|| CellKey::new(key.window().at_start(), 0));
+        for (key, rollup) in self.cells(target, config) {
+            let window = key.window();
             if deltas.last().is_none_or(|(hour, ..)| *hour != window.hour()) {
-                deltas.push((window.hour(), Rollup::default(), Vec::new()));
+                deltas.push((window.hour(), Rollup::default(), true));
             }
-            let (_, delta, cells) = deltas.last_mut().expect("it was just added");
-            if route.is_some() || window.minute().is_some() {
-                delta.merge_in(window.quarter(), &rollup, config);
-                cells.push(Cell { route: route.cloned(), minute: window.minute(), rollup });
-            } else if delta.count() == 0 && window.quarter().is_none() {
+            let (_, delta, has_minutes) = deltas.last_mut().expect("it was just added");
+            *has_minutes &= window.minute().is_some();
+            if delta.count() == 0 && window.quarter().is_none() {
                 // The usual case for history, where a copy would be most of the work.
                 *delta = rollup;
             } else {
@@ -210,7 +237,7 @@ impl OpenApp {
 
     /// Returns the keys of the cells that have an event, in no order, some of them several times.
     pub fn keys(&self) -> impl Iterator<Item = CellKey> {
-        self.cells.keys().chain(self.pending.iter().map(|event| event.cell()))
+        self.cells.all().iter().map(|(key, _)| *key).chain(self.pending.iter().map(|event| event.cell()))
     }
 
     /// The hours that have an event, in no order, some of them several times.
@@ -245,7 +272,7 @@ mod tests {
     fn apps_are_found_again_and_come_out_in_order() {
         let mut apps = OpenApps::default();
         for (name, hour) in [("b", 7), ("a", 9), ("b", 5), ("b", 7), ("a", 10)] {
-            apps.find_or_insert(name).0.add([event(hour, 1)].into_iter());
+            apps.find_or_insert(name).0.add(event(hour, 1));
         }
         let all: Vec<_> = apps.sorted().into_iter().map(|app| (app.id.to_string(), app.span())).collect();
         assert_eq!(all, [("a".to_owned(), Some((Hour(9), Hour(10)))), ("b".to_owned(), Some((Hour(5), Hour(7))))]);
@@ -278,20 +305,17 @@ mod tests {
         let mut expected = [Rollup::default(), Rollup::default()];
         for value in 0..500 {
             let hour = value % 3 % 2;
-            app.add([event(7 - u32::try_from(hour).unwrap(), value)].into_iter());
+            app.add(event(7 - u32::try_from(hour).unwrap(), value));
             expected[1 - hour as usize].record(ResponseTime(value), value % 2 == 0, &config);
             let all = app.deltas(&(Hour(0)..Hour(9)), &config);
             if value == 200 || value == 350 {
-                app.record_pending(&config);
-                assert_eq!((app.pending(), app.deltas(&(Hour(0)..Hour(9)), &config)), (0, all));
+                app.record_dense(&config);
+                assert_eq!((app.pending.len(), app.deltas(&(Hour(0)..Hour(9)), &config)), (0, all));
             }
         }
         let [six, seven] = expected;
         assert_eq!(app.span(), Some((Hour(6), Hour(7))));
-        assert_eq!(
-            app.deltas(&(Hour(0)..Hour(9)), &config),
-            [(Hour(6), six, vec![]), (Hour(7), seven.clone(), vec![])]
-        );
-        assert_eq!(app.deltas(&(Hour(7)..Hour(8)), &config), [(Hour(7), seven, vec![])]);
+        assert_eq!(app.deltas(&(Hour(0)..Hour(9)), &config), [(Hour(6), six, false), (Hour(7), seven.clone(), false)]);
+        assert_eq!(app.deltas(&(Hour(7)..Hour(8)), &config), [(Hour(7), seven, false)]);
     }
 }

@@ -17,6 +17,9 @@ const CACHED_MAX: usize = 1 << 20;
 /// An entry of the cache takes as much memory as this many routes.
 const DAY_ROUTES: usize = 16;
 
+/// An estimate of the bytes that an entry of a run takes besides its key and its values.
+const ENTRY_BYTES: usize = 12;
+
 /// Returns the stored routes of an app on the UTC day that begins with an hour.
 pub type StoredRoutes<'a> = dyn Fn(&AppId, Hour) -> Vec<Route> + 'a;
 
@@ -51,6 +54,8 @@ struct Day {
 pub struct OpenRoutes {
     index: HashTable<u32>,
     routes: Vec<OpenRoute>,
+    /// The last hour in which a route had its first event.
+    last_hour: Option<Hour>,
     bytes: usize,
 }
 
@@ -58,8 +63,8 @@ pub struct OpenRoutes {
 struct OpenRoute {
     route: Route,
     hash: u64,
-    /// The last day on which it was found to have a place.
-    day: Hour,
+    /// The hour of its last event. It has a place on that day.
+    hour: Hour,
 }
 
 impl<'a> RouteName<'a> {
@@ -125,15 +130,25 @@ impl RoutePlaces {
 }
 
 impl OpenRoutes {
-    /// Returns the number of a route on a day: its own if `admit` finds a place for it, otherwise that of [`Route::OTHER`].
+    /// Returns the number of a route of `app` in an hour: its own if `admit` finds a place for it on that day, otherwise that of
+    /// [`Route::OTHER`].
     #[inline]
-    pub fn number(&mut self, route: RouteName<'_>, day: Hour, admit: impl FnOnce() -> bool) -> u32 {
-        match self.find(route) {
-            Some(number) if self.routes[number as usize - 1].day == day => number,
+    pub fn number(&mut self, app: &AppId, route: RouteName<'_>, hour: Hour, admit: impl FnOnce() -> bool) -> u32 {
+        let last = self.find(route).map(|number| (number, self.routes[number as usize - 1].hour));
+        match last {
+            Some((number, last)) if last == hour => number,
+            Some((_, last)) if last.day() == hour.day() => self.insert(app, route, hour),
             // The last number is kept for the overflow.
-            _ if self.routes.len() + 1 < ROUTE_NUMBER_MAX as usize && admit() => self.insert(route, day),
-            _ => self.insert(RouteName::new(Route::OTHER), day),
+            _ if self.routes.len() + 1 < ROUTE_NUMBER_MAX as usize && admit() => self.insert(app, route, hour),
+            _ => self.insert(app, RouteName::new(Route::OTHER), hour),
         }
+    }
+
+    /// Returns all numbers, ascending by the names of their routes, and with 0 first.
+    pub fn by_name(&self) -> Vec<u32> {
+        let mut numbers: Vec<u32> = (0..=self.routes.len() as u32).collect();
+        numbers.sort_unstable_by_key(|number| self.get(*number));
+        numbers
     }
 
     /// Returns the route with this number; `None` for 0.
@@ -151,13 +166,17 @@ impl OpenRoutes {
         self.index.find(route.hash, |number| self.routes[*number as usize - 1].route.as_str() == route.name).copied()
     }
 
-    fn insert(&mut self, RouteName { name, hash }: RouteName<'_>, day: Hour) -> u32 {
+    fn insert(&mut self, app: &AppId, RouteName { name, hash }: RouteName<'_>, hour: Hour) -> u32 {
+        // Each hour can add an entry to two runs. Within an hour, only the first route repeats the name of the app.
+        let is_first = self.last_hour.replace(hour) != Some(hour);
+        let entry_bytes = ENTRY_BYTES + name.len() + if is_first { app.as_str().len() } else { 0 };
         if let Some(number) = self.find(RouteName { name, hash }) {
-            self.routes[number as usize - 1].day = day;
+            let last = std::mem::replace(&mut self.routes[number as usize - 1].hour, hour);
+            self.bytes += if last == hour { 0 } else { entry_bytes };
             return number;
         }
-        self.routes.push(OpenRoute { route: Route::new(name).expect("a checked batch has valid routes"), hash, day });
-        self.bytes += name.len() / 2 + 1;
+        self.routes.push(OpenRoute { route: Route::new(name).expect("a checked batch has valid routes"), hash, hour });
+        self.bytes += entry_bytes;
         let number = u32::try_from(self.routes.len()).expect("the number of routes is limited");
         self.index.insert_unique(hash, number, |number| self.routes[*number as usize - 1].hash);
         number

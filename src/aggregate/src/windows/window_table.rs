@@ -6,7 +6,7 @@
 use super::cells::{CellKey, Pending, WindowKey};
 use super::hour_set::HourSet;
 use super::imports::{Arrival, Imports};
-use super::open_apps::{OpenApps, PENDING_MAX};
+use super::open_apps::{OpenApp, OpenApps, PENDING_MAX};
 use super::routes::{RouteName, RoutePlaces, StoredRoutes};
 use super::scan;
 use super::watermark::Watermark;
@@ -16,8 +16,8 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format;
 use hourmark_model::format::{
-    AppHours, AppSelection, Batch, Cell, Detail, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned,
-    SeriesPage, SeriesSelection, Tally,
+    AppHours, AppSelection, Batch, Detail, EventsEntry, FilledHours, Quarantined, ScanSelection, Scanned, SeriesPage,
+    SeriesSelection, Tally,
 };
 use std::ops::{Bound, Range};
 
@@ -41,7 +41,8 @@ pub struct WindowTable {
     bytes: usize,
 }
 
-type Deltas = Vec<(AppId, Hour, Rollup)>;
+/// All hours.
+pub const ALL_HOURS: Range<Hour> = Hour(0)..Hour(u32::MAX);
 
 /// Says which hours of an app, around an hour, got events before a table began.
 pub type EarlierHours<'a> = dyn Fn(&AppId, Hour) -> FilledHours + 'a;
@@ -87,8 +88,9 @@ impl WindowTable {
         self.window = window;
     }
 
-    /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off.
-    pub(crate) fn set_minutes_from(&mut self, first: Option<Hour>) {
+    /// Sets the first hour whose events are recorded in their minutes from now on; `None` turns that off. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn set_minutes_from(&mut self, first: Option<Hour>) {
         self.minutes_from = first;
     }
 
@@ -203,16 +205,15 @@ impl WindowTable {
 
     /// All deltas, ascending by app and hour.
     pub fn deltas(&self, config: &SketchConfig) -> Vec<(AppId, Hour, Rollup)> {
-        self.deltas_with_cells(config).0
+        let of_apps = self.apps.sorted().into_iter().flat_map(|app| {
+            app.deltas(&ALL_HOURS, config).into_iter().map(|(hour, delta, _)| (app.id.clone(), hour, delta))
+        });
+        of_apps.collect()
     }
 
-    /// Returns the same deltas, and the cells of each.
-    pub(crate) fn deltas_with_cells(&self, config: &SketchConfig) -> (Deltas, Vec<Vec<Cell>>) {
-        let all = Hour(0)..Hour(u32::MAX);
-        let of_apps = self.apps.sorted().into_iter().flat_map(|app| {
-            app.deltas(&all, config).into_iter().map(|(hour, delta, cells)| ((app.id.clone(), hour, delta), cells))
-        });
-        of_apps.unzip()
+    /// Returns all apps, ascending by name.
+    pub(crate) fn sorted_apps(&self) -> Vec<&OpenApp> {
+        self.apps.sorted()
     }
 
     /// Returns whether any of its events came with routes, outcomes or weights.
@@ -304,36 +305,39 @@ impl WindowTable {
         };
         let mut done = 0;
         self.bytes -= app.pending_bytes();
+        if !details.is_empty() {
+            app.expect_details();
+        }
         while done < events.len() {
-            let next = done..events.len().min(done + self.pending_max - app.pending());
+            let next = done..events.len().min(done + app.room(self.pending_max));
             done = next.end;
             if is_one_window {
                 let (window, is_late) = place(EventTime(oldest), next.len());
                 app.add_to_window(window, is_late, events[next].iter().map(|(_, value)| *value));
             } else if details.is_empty() {
-                app.add(events[next].iter().map(|(time, value)| {
+                for (time, value) in &events[next] {
                     let (window, is_late) = place(*time, 1);
-                    Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value)
-                }));
+                    app.add(Pending::new(CellKey::new(window, 0), Outcome::UNKNOWN, is_late, *value));
+                }
             } else {
                 for ((time, value), detail) in events[next.clone()].iter().zip(&details[next]) {
-                    let ((window, is_late), day) = (place(*time, 1), time.hour().day());
+                    let (window, is_late) = place(*time, 1);
                     let route = (detail.route as usize).checked_sub(1).map_or(0, |place| {
                         let route = pass.routes[place];
-                        app.routes
-                            .number(route, day, || history.places.admit(&app.id, day, route, history.stored_routes))
+                        let admit = || history.places.admit(&app.id, window.hour().day(), route, history.stored_routes);
+                        app.routes.number(&app.id, route, window.hour(), admit)
                     });
                     let cell = CellKey::new(window, route);
                     if detail.weight == Weight::ONE {
-                        app.add_detailed(Pending::new(cell, detail.outcome, is_late, *value));
+                        app.add(Pending::new(cell, detail.outcome, is_late, *value));
                     } else {
                         let event = Rollup::weighted(*value, detail.weight, detail.outcome, is_late, config);
                         self.bytes += app.add_weighted(cell, &event, config);
                     }
                 }
             }
-            if app.pending() >= self.pending_max {
-                self.bytes += app.record_pending(config);
+            if app.room(self.pending_max) == 0 {
+                self.bytes += if self.pending_max == 1 { app.record_all(config) } else { app.record_dense(config) };
             }
         }
         self.bytes += app.pending_bytes();

@@ -4,14 +4,14 @@ use crate::admission::{Admission, CHECK_INTERVAL, Permit};
 use crate::append::AppendError;
 use bytes::Bytes;
 use hourmark_model::domain::{DedupResult, DedupResults};
-use hourmark_model::format::{ENTRY_BYTES_TARGET, Entry, EventsEntry, PARTS_MAX, Part};
+use hourmark_model::format::{Entry, EventsEntry, PARTS_MAX, Part};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Entries of one partition in flight at a time. 8 keep a leader's pipeline full over a round trip of several fsyncs.
+/// Entries of one queue in flight at a time. 8 keep a leader's pipeline full over a round trip of several fsyncs.
 pub const IN_FLIGHT_MAX: usize = 8;
 /// While fewer entries than this are in flight, the next one follows at once. The leader joins small entries that wait for the same
 /// round, so they need not gather here as well.
@@ -92,6 +92,8 @@ pub struct PendingEntry {
 /// - The waiter at index `i` of an entry gets the result of part `i`.
 pub struct Queue {
     edge: u128,
+    /// An entry ends with the part with which it reaches this size.
+    entry_bytes_target: usize,
     parts: VecDeque<QueuedPart>,
     /// The size of all `parts`.
     bytes: usize,
@@ -104,8 +106,16 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn new(edge: u128) -> Queue {
-        Queue { edge, parts: VecDeque::new(), bytes: 0, next_sequence: 0, in_flight: BTreeMap::new(), check_at: None }
+    pub fn new(edge: u128, entry_bytes_target: usize) -> Queue {
+        Queue {
+            edge,
+            entry_bytes_target,
+            parts: VecDeque::new(),
+            bytes: 0,
+            next_sequence: 0,
+            in_flight: BTreeMap::new(),
+            check_at: None,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -124,7 +134,7 @@ impl Queue {
 
     /// Whether the next entry is to be made now.
     pub fn is_due(&self, now: Instant) -> bool {
-        let is_due_early = self.in_flight.len() < IMMEDIATE_MAX || self.bytes >= ENTRY_BYTES_TARGET;
+        let is_due_early = self.in_flight.len() < IMMEDIATE_MAX || self.bytes >= self.entry_bytes_target;
         self.due_at().is_some_and(|due_at| is_due_early || due_at <= now)
     }
 
@@ -145,7 +155,7 @@ impl Queue {
         let mut parts = Vec::new();
         let mut waiters = Vec::new();
         let mut bytes = 0;
-        while bytes < ENTRY_BYTES_TARGET
+        while bytes < self.entry_bytes_target
             && parts.len() < PARTS_MAX
             && let Some(next) = self.parts.pop_front()
         {

@@ -21,7 +21,7 @@ impl Fixture {
         let log = Arc::new(FakeLog::default());
         log.partition(0, |partition| partition.faults.extend(faults));
         let (metrics, admission) = (Metrics::new().ingest, Admission::new(1 << 30, 1 << 20, Level::default()));
-        let batcher = Batcher::start(&environment(), log.clone(), PartitionId(0), 7, admission, metrics);
+        let batcher = Batcher::start(&environment(), log.clone(), PartitionId(0), Lane::Live, 7, admission, metrics);
         Fixture { log, batcher }
     }
 

@@ -24,6 +24,7 @@ use crate::admission::Permit;
 use crate::append::AppendError;
 use crate::authorization;
 use crate::batcher::Outcome;
+use crate::lane::Lane;
 use crate::request::{PartitionEvents, Request};
 use cluster_base::{Offset, PartitionId};
 use futures::future::{TryFutureExt, try_join_all};
@@ -42,6 +43,8 @@ pub(super) struct Delivery<'a> {
     pub(super) is_strict: bool,
     /// When the request fails if a part is not durable yet.
     pub(super) deadline: Instant,
+    /// The number of events in the request, which selects the [`Lane`] of its parts. Set by [`Delivery::check`].
+    pub(super) events: u64,
     /// The request's share of the node's memory budget. Each part holds it until the part has an outcome.
     pub(super) permit: Arc<Permit>,
 }
@@ -106,7 +109,7 @@ impl Checked<'_> {
 impl<'a> Delivery<'a> {
     /// Parses a request, and checks it against its key and the cluster's limits.
     pub(super) async fn check(
-        self,
+        mut self,
         source: Arc<dyn Source>,
         limits: TimeLimits,
         mut producer: Option<(ProducerId, Sequence)>,
@@ -119,6 +122,7 @@ impl<'a> Delivery<'a> {
             producer = None;
         }
         self.authorize(&request).await?;
+        self.events = request.event_count();
         let identified = producer.map(|(producer, sequence)| Identified {
             source,
             identity: Identity { producer, sequence, body_hash, limits },
@@ -294,8 +298,9 @@ impl<'a> Delivery<'a> {
         identity: Option<Identity>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let PartitionEvents { partition, events, batch } = part;
+        let lane = Lane::of(self.events, batch.len());
         let part = Part { identity, events, batch };
-        self.intake.batcher(partition).send(part, self.deadline, self.permit.clone())
+        self.intake.batcher(partition, lane).send(part, self.deadline, self.permit.clone())
     }
 }
 

@@ -1,6 +1,7 @@
 //! Whole requests to a log with faults: their answers, and which events count.
 
 mod fairness;
+mod lanes;
 mod restore;
 
 use super::*;

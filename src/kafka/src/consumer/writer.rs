@@ -7,7 +7,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
-use hourmark_ingest::{Append, Intake};
+use hourmark_ingest::{Append, Intake, Lane};
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
 use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,9 +71,11 @@ impl Writer {
                 known.admit(apps, &RequestQuota::default()).await.map_err(|denied| denied.to_string())?;
             }
         }
+        let events = parts.values().flatten().map(|part| u64::from(part.events)).sum();
         let mut appends = Vec::new();
         for (partition, parts) in parts {
-            appends.push(self.append_all(partition, parts));
+            let lane = Lane::of(events, parts.iter().map(|part| part.batch.len()).sum());
+            appends.push(self.append_all(partition, lane, parts));
         }
         join_all(appends).await.into_iter().collect()
     }
@@ -89,26 +91,26 @@ impl Writer {
     }
 
     /// One entry at a time, because a range that overtakes its predecessor would be rejected.
-    async fn append_all(&self, partition: PartitionId, parts: Vec<Part>) -> Result<(), String> {
+    async fn append_all(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
         let mut entry = Vec::new();
         let mut bytes = 0;
         for part in parts {
             bytes += PART_HEADER_BYTES + part.batch.len();
             entry.push(part);
             if bytes >= ENTRY_BYTES_TARGET {
-                self.append_entry(partition, std::mem::take(&mut entry)).await?;
+                self.append_entry(partition, lane, std::mem::take(&mut entry)).await?;
                 bytes = 0;
             }
         }
-        if entry.is_empty() { Ok(()) } else { self.append_entry(partition, entry).await }
+        if entry.is_empty() { Ok(()) } else { self.append_entry(partition, lane, entry).await }
     }
 
-    async fn append_entry(&self, partition: PartitionId, parts: Vec<Part>) -> Result<(), String> {
+    async fn append_entry(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
         let stamp_ms = self.environment.clock.stamp_ms();
         let edge = *self.edge.get_or_init(|| self.environment.entropy.next_u128());
         let entry = EventsEntry { edge, edge_sequence: self.next_sequence(partition), stamp_ms, parts };
         let deadline = Instant::now() + self.intake.settings().deadline;
-        let response = self.append.append(partition, entry.encode(), deadline).await;
+        let response = lane.append(&*self.append, partition, entry.encode(), deadline).await;
         let response = response.map_err(|error| format!("Hourmark partition {partition}: {error}"))?;
         let results = postcard::from_bytes::<DedupResults>(&response).map(|results| results.parts).unwrap_or_default();
         let mut accepted = 0;

@@ -26,6 +26,22 @@ impl Counts {
         }
     }
 
+    /// Returns a list of these counts.
+    pub fn of_all(counts: &[u64]) -> Counts {
+        match counts.iter().fold(0, |bits, count| bits | count) {
+            ..=0xffff => Counts::Narrow(counts.iter().map(|count| *count as u16).collect()),
+            _ => Counts::Wide(counts.to_vec()),
+        }
+    }
+
+    /// Returns all of them, in order.
+    pub fn to_vec(&self) -> Vec<u64> {
+        match self {
+            Counts::Narrow(counts) => counts.iter().map(|count| u64::from(*count)).collect(),
+            Counts::Wide(counts) => counts.clone(),
+        }
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         let (narrow, wide) = self.slices();

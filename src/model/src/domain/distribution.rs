@@ -37,10 +37,8 @@ impl Rollup {
 
     /// The same for one quantile of a rollup that is not empty, in a tenth of the time: a ranking asks this of every app.
     pub(super) fn quantile(&self, quantile: Quantile, config: &SketchConfig) -> Estimate {
-        self.interpolated(quantile, config, |rank| match self.values() {
-            Values::Exact(_) => 0.0,
-            Values::Sketch(sketch) => sketch.estimate(rank, config),
-        })
+        let estimator = self.quick_estimator(config);
+        self.interpolated(quantile, config, estimator)
     }
 
     /// How many values are less than `limit`. Only those in the bin of the limit are in doubt.
@@ -56,6 +54,12 @@ impl Rollup {
                 Below { count: possible(count), low: possible(low), high: possible(high) }
             }
         }
+    }
+
+    fn quick_estimator(&self, config: &SketchConfig) -> impl Fn(u64) -> f64 + use<> {
+        let estimator =
+            if let Values::Sketch(sketch) = self.values() { Some(sketch.quick_estimator(config)) } else { None };
+        move |rank| estimator.as_ref().map_or(0.0, |estimator| estimator(rank))
     }
 
     /// `estimate`: what the sketch says of the value of a rank.
@@ -80,6 +84,12 @@ impl Rollup {
             exact: None,
         }
     }
+}
+
+/// Returns the same as [`Rollup::quantiles`] of a rollup that is not empty, in a tenth of the time: a table has thousands of rollups.
+pub fn table_quantiles(rollup: &Rollup, quantiles: &[Quantile], config: &SketchConfig) -> Vec<Estimate> {
+    let estimator = rollup.quick_estimator(config);
+    quantiles.iter().map(|quantile| rollup.interpolated(*quantile, config, &estimator)).collect()
 }
 
 impl Estimate {
@@ -164,6 +174,7 @@ mod tests {
             values.sort_unstable();
             let quantiles: Vec<Quantile> = (0..=100).map(|step| Quantile::new(f64::from(step) / 100.0).unwrap()).collect();
             let estimates = rollup.quantiles(&quantiles, &config);
+            prop_assert_eq!(&table_quantiles(&rollup, &quantiles, &config), &estimates);
             for (step, estimate) in estimates.iter().enumerate() {
                 // In hundredths, so that the truth needs no rounding before its last step.
                 let (rank, part) = (step * (values.len() - 1) / 100, (step * (values.len() - 1) % 100) as u128);

@@ -28,7 +28,7 @@ pub use app_id::{APP_ID_BYTES_MAX, AppId, AppIdError, SLOTS, slot_of};
 pub use below::Below;
 pub use calendar::{civil_from_days, days_from_civil, days_in_month, is_leap_year};
 pub use coverage::{COVERAGE_PARTITIONS_MAX, Coverage};
-pub use distribution::Estimate;
+pub use distribution::{Estimate, table_quantiles};
 pub use erasure::{Erased, Selection};
 pub use event::{Details, Event, Weight};
 pub(crate) use identity::SOURCE_PREFIX;

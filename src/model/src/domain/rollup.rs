@@ -129,6 +129,16 @@ impl Rollup {
         Rollup { count, late, sum_ns, min: value, max: value, values, extrapolated: count - 1, ..rollup }
     }
 
+    /// Returns a rollup without outcomes from numbers that agree with each other.
+    pub(crate) fn of_numbers(
+        [count, late, extrapolated]: [u64; 3],
+        sum_ns: u128,
+        (min, max): (ResponseTime, ResponseTime),
+        values: Values,
+    ) -> Rollup {
+        Rollup { count, late, sum_ns, min, max, values, extrapolated, ..Rollup::default() }
+    }
+
     /// Attaches the decoded part of the count that weights have added. `None` if it would leave no event.
     pub(crate) fn with_extrapolated(self, extrapolated: u64) -> Option<Rollup> {
         (extrapolated < self.count.max(1)).then_some(Rollup { extrapolated, ..self })
@@ -275,7 +285,9 @@ impl Rollup {
     pub fn merge_whole(&mut self, other: &Rollup, config: &SketchConfig) {
         self.quarters = None;
         self.has_minutes = false;
-        if other.count > 0 {
+        if self.count == 0 && other.count > 0 {
+            *self = other.without_quarters();
+        } else if other.count > 0 {
             self.merge_outcomes(other, config);
             self.merge_plain(other, config);
         }

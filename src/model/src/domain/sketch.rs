@@ -184,17 +184,29 @@ impl Sketch {
         sketch
     }
 
+    /// Returns a sketch with these counts from `first_key` on.
+    pub(crate) fn of_counts(zeros: u64, first_key: i32, counts: &[u64]) -> Sketch {
+        let Some(start) = counts.iter().position(|count| *count > 0) else { return Sketch::of_zeros(zeros) };
+        let last = counts.iter().rposition(|count| *count > 0).unwrap_or(start);
+        Sketch { zeros, first_key: first_key + start as i32, counts: Counts::of_all(&counts[start..=last]) }
+    }
+
+    /// Returns the key of the first bin, and the counts of all bins from there to the last.
+    pub(crate) fn counts(&self) -> (i32, Vec<u64>) {
+        (self.first_key, self.counts.to_vec())
+    }
+
     /// Returns the sketch of the values that are not in `part`; `None` if `part` has values that this sketch lacks.
     pub(crate) fn without(&self, part: &Sketch) -> Option<Sketch> {
-        let mut rest = Sketch::of_zeros(self.zeros.checked_sub(part.zeros)?);
-        let mut removed = part.bins().peekable();
-        for (key, count) in self.bins() {
-            let left = count.checked_sub(removed.next_if(|bin| bin.0 == key).map_or(0, |bin| bin.1))?;
-            if left > 0 {
-                rest.add_to_bin(key, left);
-            }
+        let (mut counts, removed) = (self.counts.to_vec(), part.counts.to_vec());
+        let start = if removed.is_empty() { 0 } else { usize::try_from(part.first_key - self.first_key).ok()? };
+        let mut lacks = false;
+        for (count, removed) in counts.get_mut(start..start + removed.len())?.iter_mut().zip(removed) {
+            lacks |= *count < removed;
+            *count = count.wrapping_sub(removed);
         }
-        removed.next().is_none().then_some(rest)
+        let zeros = self.zeros.checked_sub(part.zeros).filter(|_| !lacks)?;
+        Some(Sketch::of_counts(zeros, self.first_key, &counts))
     }
 
     /// Adds one value.
@@ -284,11 +296,18 @@ impl Sketch {
         move |rank| sketch.quantile((rank as f64 + 0.5) / last).ok().flatten().expect("the rank is one of the sketch")
     }
 
-    /// What [`Sketch::estimator`] says of one rank, without a logarithm for each bin.
-    pub(super) fn estimate(&self, rank: u64, config: &SketchConfig) -> f64 {
-        let Some(mut before) = rank.checked_sub(self.zeros) else { return 0.0 };
-        let found = self.bins().find(|(_, count)| before.checked_sub(*count).map(|rest| before = rest).is_none());
-        config.config.value(found.expect("the rank is one of the sketch").0)
+    /// What [`Sketch::estimator`] says, without a logarithm for each bin.
+    pub(super) fn quick_estimator(&self, config: &SketchConfig) -> impl Fn(u64) -> f64 + use<> {
+        let (zeros, first_key, mapping) = (self.zeros, self.first_key, config.config);
+        let mut ends = self.counts.to_vec();
+        ends.iter_mut().fold(zeros, |end, count| {
+            *count += end;
+            *count
+        });
+        move |rank| match ends.partition_point(|end| *end <= rank) {
+            _ if rank < zeros => 0.0,
+            place => mapping.value(first_key + place as i32),
+        }
     }
 
     /// How many values are less than `limit`, which is above zero. Those in its bin are taken to be spread evenly.

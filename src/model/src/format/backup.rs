@@ -9,6 +9,9 @@
 //! | scale | 1 | as in a [block](super::block) |
 //! | revision | varint | |
 //! | rollup | | as in a block |
+//!
+//! A client that asks for it gets routes and minutes as [chunks](crate::segment::chunk_record) instead, which [`RollupsRecord::decode`]
+//! rejects.
 
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
@@ -128,7 +131,7 @@ pub struct RollupsRecord {
     pub app: AppId,
     /// The route; `None` for the app as a whole.
     pub route: Option<Route>,
-    body: Bytes,
+    pub(crate) body: Bytes,
 }
 
 impl AddAssign for RecordTotals {

@@ -1,6 +1,6 @@
 //! A checkpoint: what a stretch of the log adds to the stored rollups.
 //!
-//! A sealed layout (version 1 or 2, CRC32C) of:
+//! A sealed layout (version 1, 2 or 3, CRC32C) of:
 //!
 //! | field | size | meaning |
 //! |---|---|---|
@@ -8,10 +8,11 @@
 //! | through | varint | the offset it reaches |
 //! | watermark | varint | event time reached, ms since the epoch |
 //! | counted, duplicate, quarantined | varints | what became of the stretch's events |
-//! | limits of minutes | version 2 | 0 = none; 1 = the first hour and the bytes follow (varints) |
+//! | limits of minutes | from version 2 | 0 = none; 1 = the first hour and the bytes follow (varints) |
 //! | routes | version 2 | how many (varint), then length and bytes of each |
+//! | runs | version 3 | length and bytes of the [runs](crate::segment::Runs) |
 //! | apps | varint | how many follow, ascending by app id |
-//! | app | each | app id (length, bytes), number of hours (varint), then per hour: hours since the epoch as difference to the hour before (first: to 0; varint), a [rollup](super::rollup); in version 2 a scale precedes the rollup, and its [cells](super::cell) follow it |
+//! | app | each | app id (length, bytes), number of hours (varint), then per hour: hours since the epoch as difference to the hour before (first: to 0; varint), a [rollup](super::rollup); from version 2 on a scale precedes the rollup; in version 2 its [cells](super::cell) follow it |
 //! | quarantined entries | varint | how many follow |
 //! | quarantined entry | each | offset (varint), events (varint), reason and payload (length, bytes) |
 
@@ -22,6 +23,7 @@ use crate::domain::{AppId, Hour, Rollup, Route};
 use bytes::Bytes;
 use cluster_base::Offset;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// The deltas of a batch take at most this many times the bytes of the batch.
 ///
@@ -36,6 +38,7 @@ pub const DETAILED_DELTA_RATIO: usize = 8;
 const LAYOUT: &str = "checkpoint";
 const VERSION: u8 = 1;
 const VERSION_WITH_BREAKDOWNS: u8 = 2;
+const VERSION_WITH_RUNS: u8 = 3;
 
 /// What a stretch of the log adds to the stored rollups.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -124,24 +127,41 @@ impl Checkpoint {
 
     /// Writes it, with breakdowns if there are any. These need feature level 5.
     pub fn encode_with(&self, breakdowns: Option<&Breakdowns>) -> Bytes {
-        let mut out = codec::begin(if breakdowns.is_some() { VERSION_WITH_BREAKDOWNS } else { VERSION });
+        let Some(breakdowns) = breakdowns else {
+            return self.encode_rest(self.encode_head(VERSION), rollup::put);
+        };
+        let mut out = self.encode_head(VERSION_WITH_BREAKDOWNS);
+        put_limits(&mut out, breakdowns.limits);
+        let routes = breakdowns.routes();
+        put_varint(&mut out, routes.len() as u128);
+        routes.keys().for_each(|route| put_bytes(&mut out, route.as_str().as_bytes()));
+        let mut cells = breakdowns.cells.iter();
+        self.encode_rest(out, |out, delta| {
+            rollup::put_scaled(out, delta);
+            cell::put(out, cells.next().map_or(&[], Vec::as_slice), delta, &routes);
+        })
+    }
+
+    /// Writes it with encoded runs.
+    pub(crate) fn encode_with_runs(&self, limits: Option<MinuteLimits>, runs: &[u8]) -> Bytes {
+        let mut out = self.encode_head(VERSION_WITH_RUNS);
+        put_limits(&mut out, limits);
+        put_bytes(&mut out, runs);
+        self.encode_rest(out, rollup::put_scaled)
+    }
+
+    fn encode_head(&self, version: u8) -> Vec<u8> {
+        let mut out = codec::begin(version);
         put_varint(&mut out, self.base.map_or(0, |base| u128::from(base) + 1));
         for number in
             [self.through, self.watermark_ms, self.tally.counted, self.tally.duplicate, self.tally.quarantined]
         {
             put_varint(&mut out, u128::from(number));
         }
-        let routes = breakdowns.map(Breakdowns::routes).unwrap_or_default();
-        if let Some(breakdowns) = breakdowns {
-            out.push(u8::from(breakdowns.limits.is_some()));
-            if let Some(MinuteLimits { first_hour, bytes_max }) = breakdowns.limits {
-                put_varint(&mut out, u128::from(first_hour.0));
-                put_varint(&mut out, u128::from(bytes_max));
-            }
-            put_varint(&mut out, routes.len() as u128);
-            routes.keys().for_each(|route| put_bytes(&mut out, route.as_str().as_bytes()));
-        }
-        let mut cells = breakdowns.map(|breakdowns| breakdowns.cells.iter());
+        out
+    }
+
+    fn encode_rest(&self, mut out: Vec<u8>, mut put_delta: impl FnMut(&mut Vec<u8>, &Rollup)) -> Bytes {
         let apps = self.deltas.chunk_by(|one, other| one.0 == other.0);
         put_varint(&mut out, apps.clone().count() as u128);
         for hours in apps {
@@ -151,13 +171,7 @@ impl Checkpoint {
             for (_, hour, delta) in hours {
                 put_varint(&mut out, u128::from(hour.0 - before));
                 before = hour.0;
-                match &mut cells {
-                    Some(cells) => {
-                        rollup::put_scaled(&mut out, delta);
-                        cell::put(&mut out, cells.next().map_or(&[], Vec::as_slice), delta, &routes);
-                    }
-                    None => rollup::put(&mut out, delta),
-                }
+                put_delta(&mut out, delta);
             }
         }
         put_varint(&mut out, self.quarantined.len() as u128);
@@ -172,12 +186,20 @@ impl Checkpoint {
 
     /// Reads it without its breakdowns.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, Error> {
-        Checkpoint::decode_with(bytes).map(|(checkpoint, _)| checkpoint)
+        let mut reader = CheckpointReader::new(bytes)?;
+        let mut deltas = Vec::new();
+        while let Some((app, hour, delta)) = reader.next_delta()? {
+            deltas.push((app.clone(), hour, delta));
+        }
+        Ok(Checkpoint { deltas, ..reader.finish()? })
     }
 
     /// Reads what [`Checkpoint::encode_with`] wrote.
     pub fn decode_with(bytes: &[u8]) -> Result<(Checkpoint, Option<Breakdowns>), Error> {
         let mut reader = CheckpointReader::new(bytes)?;
+        if reader.runs.is_some() {
+            return Err(Error::Version(LAYOUT, VERSION_WITH_RUNS));
+        }
         let (mut deltas, mut cells) = (Vec::new(), Vec::new());
         while let Some((app, hour, delta, own)) = reader.next_with_cells()? {
             deltas.push((app.clone(), hour, delta));
@@ -187,7 +209,7 @@ impl Checkpoint {
         Ok((Checkpoint { deltas, ..reader.finish()? }, breakdowns))
     }
 
-    /// Reads what both versions begin with. Returns it with a reader of the rest.
+    /// Reads what all versions begin with. Returns it with a reader of the rest.
     fn open(bytes: &[u8], version: u8) -> Result<(Checkpoint, Reader<'_>), Error> {
         let mut reader = codec::open(LAYOUT, version, bytes)?;
         let base = reader.varint()?.checked_sub(1);
@@ -207,8 +229,10 @@ pub struct CheckpointReader<B> {
     unread: usize,
     head: Checkpoint,
     limits: Option<MinuteLimits>,
-    /// `None` in version 1.
+    /// Only in version 2.
     routes: Option<Vec<Route>>,
+    /// Where the runs are in `bytes`, in version 3.
+    runs: Option<Range<usize>>,
     apps_left: usize,
     /// The app whose hours are being read.
     app: Option<AppId>,
@@ -220,14 +244,22 @@ pub struct CheckpointReader<B> {
 impl<B: AsRef<[u8]>> CheckpointReader<B> {
     /// Checks the checksum, and reads what comes before the deltas.
     pub fn new(bytes: B) -> Result<CheckpointReader<B>, Error> {
-        let has_breakdowns = bytes.as_ref().first() == Some(&VERSION_WITH_BREAKDOWNS);
-        let version = if has_breakdowns { VERSION_WITH_BREAKDOWNS } else { VERSION };
+        let version = bytes.as_ref().first().copied().unwrap_or_default().clamp(VERSION, VERSION_WITH_RUNS);
         let (head, mut reader) = Checkpoint::open(bytes.as_ref(), version)?;
-        let limits = if has_breakdowns { take_limits(&mut reader)? } else { None };
-        let routes = has_breakdowns.then(|| take_routes(&mut reader)).transpose()?;
+        let limits = if version == VERSION { None } else { take_limits(&mut reader)? };
+        let routes = (version == VERSION_WITH_BREAKDOWNS).then(|| take_routes(&mut reader)).transpose()?;
+        let runs = (version == VERSION_WITH_RUNS).then(|| reader.bytes()).transpose()?;
+        let end = bytes.as_ref().len() - reader.remaining();
+        let runs = runs.map(|runs| end - runs.len()..end);
         let apps_left = reader.length()?;
         let unread = reader.remaining();
-        Ok(CheckpointReader { bytes, unread, head, limits, routes, apps_left, app: None, hours_left: 0, hour: None })
+        let (app, hours_left, hour) = Default::default();
+        Ok(CheckpointReader { bytes, unread, head, limits, routes, runs, apps_left, app, hours_left, hour })
+    }
+
+    /// Returns the encoded runs, if the checkpoint has the version with runs.
+    pub(crate) fn runs(&self) -> Option<&[u8]> {
+        self.runs.clone().map(|runs| &self.bytes.as_ref()[runs])
     }
 
     /// How many bytes have not been read.
@@ -235,7 +267,7 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
         self.unread
     }
 
-    /// Returns whether the checkpoint has the version with breakdowns.
+    /// Returns whether the checkpoint has the version with cells.
     pub fn has_breakdowns(&self) -> bool {
         self.routes.is_some()
     }
@@ -273,6 +305,7 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
                 let cells = cell::take(&mut reader, &delta, routes)?;
                 (delta, cells)
             }
+            None if self.runs.is_some() => (rollup::take_scaled(&mut reader)?, Vec::new()),
             None => (rollup::take(&mut reader)?, Vec::new()),
         };
         self.unread = reader.remaining();
@@ -301,6 +334,14 @@ impl<B: AsRef<[u8]>> CheckpointReader<B> {
 fn reader_at<B: AsRef<[u8]>>(bytes: &B, unread: usize) -> Reader<'_> {
     let bytes = bytes.as_ref();
     Reader::new(LAYOUT, &bytes[bytes.len() - unread..])
+}
+
+fn put_limits(out: &mut Vec<u8>, limits: Option<MinuteLimits>) {
+    out.push(u8::from(limits.is_some()));
+    if let Some(MinuteLimits { first_hour, bytes_max }) = limits {
+        put_varint(out, u128::from(first_hour.0));
+        put_varint(out, u128::from(bytes_max));
+    }
 }
 
 fn take_limits(reader: &mut Reader<'_>) -> Result<Option<MinuteLimits>, Error> {

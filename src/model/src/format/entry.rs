@@ -138,7 +138,11 @@ impl Entry {
 
     /// Writes the entry of a checkpoint that may have breakdowns.
     pub fn encode_checkpoint(checkpoint: &Checkpoint, breakdowns: Option<&Breakdowns>) -> Bytes {
-        [&[KIND_CHECKPOINT], &checkpoint.encode_with(breakdowns)[..]].concat().into()
+        Entry::of_checkpoint(&checkpoint.encode_with(breakdowns))
+    }
+
+    pub(crate) fn of_checkpoint(encoded: &[u8]) -> Bytes {
+        [&[KIND_CHECKPOINT], encoded].concat().into()
     }
 
     /// Writes an entry.

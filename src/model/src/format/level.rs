@@ -24,4 +24,4 @@ pub const LEVEL_BACKUPS: u16 = 7;
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.
-pub const FEATURE_LEVEL: u16 = LEVEL_BACKUPS;
+pub const FEATURE_LEVEL: u16 = crate::segment::LEVEL_SEGMENTS;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 /// `rollups.new` replaces `rollups` if a node stopped at the end of a compaction. Other directories are temporary or were moved aside.
-const DIRECTORIES: [&str; 3] = ["log", hourmark_store::DIRECTORY, "rollups.new"];
+const DIRECTORIES: [&str; 4] = ["log", hourmark_store::DIRECTORY, "rollups.new", hourmark_store::SEGMENTS_DIRECTORY];
 
 /// Files that only reserve disk space.
 const RESERVES: [&str; 2] = ["rollups.room", "next.tmp"];

@@ -9,6 +9,7 @@ use cluster::{Cluster, LOST_MAJORITY_ADVICE, PartitionId, Target};
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::codec::{self, Reader};
 use hourmark_model::format::{LEVEL_BACKUPS, RecordTotals, RestorePhase};
+use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_server::admin::CommandError;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ pub enum Request {
     Page { id: u128, number: u64 },
     /// Requests the leader's [`Status`], once it has merged all steps that were acknowledged before.
     Status,
+    /// Like `Open`, with routes and minutes as chunks. Needs [`LEVEL_SEGMENTS`].
+    OpenChunks { id: u128 },
 }
 
 /// The state of a partition's leader after a read barrier.
@@ -54,6 +57,14 @@ pub fn check_level(cluster: &Cluster) -> Result<(), ClusterError> {
         error => ClusterError::Rejected(format!(
             "{error}; to back up an older version, stop a node and use `hourmark backup --from-data-dir`"
         )),
+    })
+}
+
+/// Checks that all nodes understand the records of any backup.
+pub fn check_restore_level(cluster: &Cluster) -> Result<(), ClusterError> {
+    feature_level::check(cluster, LEVEL_SEGMENTS).map_err(|error| match error {
+        CommandError::Unavailable(reason) => ClusterError::Unavailable(reason),
+        error => ClusterError::Rejected(error.to_string()),
     })
 }
 

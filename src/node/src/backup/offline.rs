@@ -17,7 +17,7 @@ use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::{EventTime, MinuteRetention, Retention, Window};
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
-use hourmark_store::{Engine, PartitionState, Policy, Store};
+use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -154,9 +154,8 @@ impl OfflineSource {
     }
 }
 
-#[async_trait]
-impl Source for OfflineSource {
-    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+impl OfflineSource {
+    async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
         let partitions = u16::try_from(self.states.len()).expect("each partition has a slot");
         let wanted: Vec<PartitionId> = match partition {
             Some(partition) => vec![partition],
@@ -166,11 +165,22 @@ impl Source for OfflineSource {
         for partition in wanted {
             let id = self.disks[0].environment.entropy.next_u128();
             if let Some(state) = self.state(partition)? {
-                self.exports.open(id, partition, partitions, std::future::ready(Ok(state)).boxed()).await?;
+                self.exports.open(id, partition, partitions, layout, std::future::ready(Ok(state)).boxed()).await?;
             }
             exports.push(Export { partition, node: NodeId::default(), id });
         }
         Ok(exports)
+    }
+}
+
+#[async_trait]
+impl Source for OfflineSource {
+    async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open_as(partition, SeriesLayout::Rollups).await
+    }
+
+    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open_as(partition, SeriesLayout::Chunks).await
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {

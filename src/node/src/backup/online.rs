@@ -8,7 +8,9 @@ use cluster::environment::Environment;
 use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
+use hourmark_model::segment::LEVEL_SEGMENTS;
 use hourmark_server::access::KeyGate;
+use hourmark_store::SeriesLayout;
 use tokio::time::Instant;
 
 /// Exports each partition on its leader. Keeps no state, so a client can send each request to another node.
@@ -20,10 +22,18 @@ pub struct OnlineSource {
 }
 
 impl OnlineSource {
-    async fn open_one(&self, partition: PartitionId) -> Result<Export, ClusterError> {
+    async fn open_as(&self, partition: Option<PartitionId>, layout: SeriesLayout) -> Result<Vec<Export>, ClusterError> {
+        messages::check_level(&self.cluster)?;
+        let partitions = partition.map_or_else(|| self.cluster.partitions(), |partition| vec![partition]);
+        try_join_all(partitions.into_iter().map(|partition| self.open_one(partition, layout))).await
+    }
+
+    async fn open_one(&self, partition: PartitionId, layout: SeriesLayout) -> Result<Export, ClusterError> {
         messages::check_partition(&self.cluster, partition)?;
         let id = self.environment.entropy.next_u128();
-        let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, Request::Open { id }).await?;
+        let has_chunks = layout == SeriesLayout::Chunks && self.cluster.feature_level() >= LEVEL_SEGMENTS;
+        let request = if has_chunks { Request::OpenChunks { id } } else { Request::Open { id } };
+        let node: NodeId = messages::call(&self.cluster, partition, Target::Leader, request).await?;
         Ok(Export { partition, node, id })
     }
 }
@@ -31,9 +41,11 @@ impl OnlineSource {
 #[async_trait]
 impl Source for OnlineSource {
     async fn open(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
-        messages::check_level(&self.cluster)?;
-        let partitions = partition.map_or_else(|| self.cluster.partitions(), |partition| vec![partition]);
-        try_join_all(partitions.into_iter().map(|partition| self.open_one(partition))).await
+        self.open_as(partition, SeriesLayout::Rollups).await
+    }
+
+    async fn open_chunks(&self, partition: Option<PartitionId>) -> Result<Vec<Export>, ClusterError> {
+        self.open_as(partition, SeriesLayout::Chunks).await
     }
 
     async fn page(&self, export: Export, number: u64) -> Result<Page, ClusterError> {

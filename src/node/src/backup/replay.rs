@@ -9,7 +9,7 @@ use cluster::{Committed, LogPosition, Offset, PAYLOAD_BYTES_MAX, Payload, Reader
 use hourmark_aggregate::{Aggregation, FindPartition, Partition, ProposeError};
 use hourmark_metrics::Metrics;
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, SketchConfig, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, FilledHours};
+use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, FilledHours, MinuteLimits};
 use hourmark_store::{PartitionState, Policy, Store};
 use std::collections::BTreeMap;
 use std::io;
@@ -95,7 +95,8 @@ async fn apply_log(replica: &StoppedReplica) -> io::Result<u64> {
         let apply = move || entries.into_iter().try_for_each(|entry| state.apply(entry).map(drop));
         replica.environment.tasks.blocking(apply).await?;
         // `apply` does not wait for flushes, so the changed rollups of a long log would pile up in memory.
-        if replica.state.figures().dirty_rows >= Policy::default().rows_max {
+        let (backlog, policy) = (replica.state.backlog(), Policy::default());
+        if backlog.dirty_rows >= policy.rows_max || backlog.dirty_bytes >= policy.row_bytes_max {
             replica.store.flush().await?;
         }
     }
@@ -195,6 +196,14 @@ impl Partition for ReplayedPartition {
 
     fn minutes_from(&self) -> Hour {
         self.state.minutes_from()
+    }
+
+    fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
+        self.state.minutes_within(limits)
+    }
+
+    fn has_segments(&self) -> bool {
+        true
     }
 
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {

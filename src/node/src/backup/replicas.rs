@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use hourmark_aggregate::Aggregation;
 use hourmark_backup::cluster::ClusterError;
 use hourmark_model::format::RESTORING_MESSAGE;
-use hourmark_store::{PartitionState, Store};
+use hourmark_store::{PartitionState, SeriesLayout, Store};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -45,14 +45,17 @@ impl Replicas {
     /// Responds to an encoded [`Request`].
     pub async fn serve(&self, partition: PartitionId, request: &[u8]) -> Bytes {
         match messages::decode::<Request>(request) {
-            Some(Request::Open { id }) => respond(partition, self.open(partition, id)).await,
+            Some(Request::Open { id }) => respond(partition, self.open(partition, id, SeriesLayout::Rollups)).await,
+            Some(Request::OpenChunks { id }) => {
+                respond(partition, self.open(partition, id, SeriesLayout::Chunks)).await
+            }
             Some(Request::Page { id, number }) => respond(partition, self.exports.page(id, number)).await,
             Some(Request::Status) => respond(partition, self.status(partition)).await,
             None => Bytes::new(),
         }
     }
 
-    async fn open(&self, partition: PartitionId, id: u128) -> Result<NodeId, ClusterError> {
+    async fn open(&self, partition: PartitionId, id: u128, layout: SeriesLayout) -> Result<NodeId, ClusterError> {
         let (replica, state) = self.find(partition)?;
         let aggregation = self.aggregation.clone();
         // A repeated request continues this future. With a new barrier each time, it might never catch up under load.
@@ -62,7 +65,7 @@ impl Replicas {
             if state.is_restoring() { Err(ClusterError::Rejected(RESTORING_MESSAGE.to_owned())) } else { Ok(state) }
         };
         let partitions = u16::try_from(self.cluster.partitions().len()).expect("each partition has a slot");
-        self.exports.open(id, partition, partitions, ready.boxed()).await?;
+        self.exports.open(id, partition, partitions, layout, ready.boxed()).await?;
         Ok(self.cluster.node_id())
     }
 

@@ -65,7 +65,7 @@ impl Destination for ClusterDestination {
     }
 
     async fn add(&self, partition: PartitionId, step: RestoreStep) -> Result<RestorePhase, ClusterError> {
-        messages::check_level(&self.cluster)?;
+        messages::check_restore_level(&self.cluster)?;
         messages::check_partition(&self.cluster, partition)?;
         check_addition(&step.action, partition, &self.cluster.slots())?;
         self.append(partition, step).await
@@ -95,7 +95,7 @@ impl Destination for ClusterDestination {
 impl ClusterDestination {
     /// Checks that the backup fits this cluster.
     fn check_plan(&self, plan: &Plan) -> Result<(), ClusterError> {
-        messages::check_level(&self.cluster)?;
+        messages::check_restore_level(&self.cluster)?;
         let is_in_order =
             plan.partitions.iter().enumerate().all(|(index, head)| usize::from(head.partition.0) == index);
         if !is_in_order || !(1..=usize::from(SLOTS)).contains(&plan.partitions.len()) {

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Adds the planted bug, if there is one here.
 pub fn environment(environment: Environment) -> Environment {
-    let is_careless =
-        ["no-sync", "late-sync", "ignored-sync-error", "no-directory-sync", "fatal-full-disk"].into_iter().any(has);
+    let in_all_files = ["no-sync", "late-sync", "ignored-sync-error", "no-directory-sync", "fatal-full-disk"];
+    let is_careless = in_all_files.into_iter().chain(["unsynced-segments", "unnamed-segments"]).any(has);
     let disk = environment.disk;
     let disk = if is_careless { Arc::new(CarelessDisk(disk)) } else { disk };
     Environment { disk, ..environment }
@@ -45,7 +45,8 @@ impl Disk for CarelessDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        if has("no-directory-sync") { Ok(()) } else { self.0.sync_directory(directory) }
+        let is_skipped = has("unnamed-segments") && directory == Path::new(hourmark_store::SEGMENTS_DIRECTORY);
+        if has("no-directory-sync") || is_skipped { Ok(()) } else { self.0.sync_directory(directory) }
     }
 
     fn usage(&self) -> io::Result<DiskUsage> {
@@ -65,13 +66,16 @@ struct CarelessFile {
     file: Box<dyn File>,
     /// Bug `late-sync`: every other sync of the log returns `Ok` and leaves its work to the next one.
     is_late: bool,
+    /// Bug `unsynced-segments`: no sync does anything.
+    is_unsynced: bool,
     syncs: AtomicU64,
 }
 
 impl CarelessFile {
     fn of(file: Box<dyn File>, path: &Path) -> Box<dyn File> {
         let is_late = has("late-sync") && path.extension().is_some_and(|kind| kind == "log");
-        Box::new(CarelessFile { file, is_late, syncs: AtomicU64::new(0) })
+        let is_unsynced = has("unsynced-segments") && path.extension().is_some_and(|kind| kind == "segment");
+        Box::new(CarelessFile { file, is_late, is_unsynced, syncs: AtomicU64::new(0) })
     }
 }
 
@@ -98,7 +102,7 @@ impl File for CarelessFile {
 
     fn sync(&self) -> io::Result<()> {
         let is_left = self.is_late && self.syncs.fetch_add(1, Ordering::Relaxed) % 2 == 1;
-        if has("no-sync") || is_left {
+        if has("no-sync") || is_left || self.is_unsynced {
             return Ok(());
         }
         let synced = self.file.sync();

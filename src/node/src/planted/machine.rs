@@ -6,7 +6,8 @@ use cluster::environment::lock;
 use cluster::planted::has;
 use cluster::{Committed, Durable, LogPosition, Payload, Snapshot, SnapshotChunks, StateMachine};
 use hourmark_model::domain::Hour;
-use hourmark_model::format::{Checkpoint, Command, CommandEntry, Entry, EntryBody};
+use hourmark_model::format::{Checkpoint, CheckpointReader, Command, CommandEntry, Entry, EntryBody};
+use hourmark_model::segment;
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -127,14 +128,16 @@ impl StateMachine for Changed {
     }
 }
 
-/// Returns the changed entry. A checkpoint keeps its breakdowns, so `change` must keep the order of its deltas.
+/// Returns the changed entry. A checkpoint keeps its routes and minutes.
 fn changed(payload: &Bytes, change: fn(Entry) -> Entry) -> Option<Bytes> {
     let EntryBody::Checkpoint(bytes) = EntryBody::decode(payload).ok()? else {
         return Some(change(Entry::decode(payload).ok()?).encode());
     };
-    let (checkpoint, breakdowns) = Checkpoint::decode_with(&bytes).ok()?;
-    let Entry::Checkpoint(checkpoint) = change(Entry::Checkpoint(checkpoint)) else { return None };
-    Some(Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref()))
+    let reader = CheckpointReader::new(&bytes).ok()?;
+    let Entry::Checkpoint(checkpoint) = change(Entry::Checkpoint(Checkpoint::decode(&bytes).ok()?)) else {
+        return None;
+    };
+    Some(segment::checkpoint_entry(&checkpoint, reader.limits(), &segment::checkpoint_runs(&reader).ok()??))
 }
 
 /// The event time that checkpoints carry is a millisecond later than on other nodes.

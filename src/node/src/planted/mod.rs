@@ -1,7 +1,7 @@
 //! Bugs that are planted on purpose, to prove that the simulator finds them. They need the cargo feature `planted-bugs`.
 //!
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
-//! ask [`has`] where they are, as does `no-read-barrier` in `src/node/src/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
+//! and the list of segments ask [`has`] where they are, as does `no-read-barrier` in `src/node/src/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
 //! `docs/internals/simulation.md` lists which invariant finds which bug, and `tests/sim/planted_bugs.rs` proves it.
 
 mod append;

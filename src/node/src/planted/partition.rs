@@ -6,7 +6,10 @@ use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
 use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Window};
-use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, Entry, EntryBody, FilledHours};
+use hourmark_model::format::{
+    Checkpoint, CheckpointReader, CheckpointResult, Consumed, EntryBody, FilledHours, MinuteLimits,
+};
+use hourmark_model::segment::{self, Bucket};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -71,6 +74,14 @@ impl Partition for Wrong {
         self.0.minutes_from()
     }
 
+    fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
+        self.0.minutes_within(limits)
+    }
+
+    fn has_segments(&self) -> bool {
+        self.0.has_segments()
+    }
+
     fn stored_routes(&self, app: &AppId, day: Hour) -> io::Result<Vec<Route>> {
         self.0.stored_routes(app, day)
     }
@@ -93,17 +104,11 @@ impl Partition for Wrong {
     }
 }
 
-/// Leaves out the route of a cell that is the only one of its delta.
+/// Leaves out the hours of routes in every third checkpoint.
 fn lose_routes(entry: &Bytes) -> Option<Bytes> {
     let EntryBody::Checkpoint(bytes) = EntryBody::decode(entry).ok()? else { return None };
-    let (checkpoint, mut breakdowns) = Checkpoint::decode_with(&bytes).ok()?;
-    for cells in &mut breakdowns.as_mut()?.cells {
-        // A cell with neither a route nor a minute would be invalid.
-        if let [cell] = cells.as_mut_slice()
-            && cell.minute.is_some()
-        {
-            cell.route = None;
-        }
-    }
-    Some(Entry::encode_checkpoint(&checkpoint, breakdowns.as_ref()))
+    let reader = CheckpointReader::new(&bytes).ok().filter(|reader| reader.head().through.is_multiple_of(3))?;
+    let mut runs = segment::checkpoint_runs(&reader).ok()??;
+    runs.retain(|bucket, _| matches!(bucket, Bucket::Minutes(_)));
+    Some(segment::checkpoint_entry(&Checkpoint::decode(&bytes).ok()?, reader.limits(), &runs))
 }

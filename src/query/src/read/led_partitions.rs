@@ -3,6 +3,7 @@
 //! An answer includes every event that was acknowledged before the question was asked.
 
 use super::replica::{AppsPage, LeaderReads, Progress, ReadError, StoredReads};
+use crate::scan::accumulator::Reduction;
 use crate::state::{HourRow, Version};
 use cluster_base::PartitionId;
 use hourmark_auth::Workers;
@@ -168,16 +169,21 @@ impl LedPartitions {
         Ok(AppsPage { has_more: page.has_more || stored.has_more, ..page })
     }
 
-    /// A page of a scan.
+    /// A page of a scan, with at least what `keep` needs of it.
     pub async fn scan(
         &self,
         partition: PartitionId,
         selection: &SeriesSelection,
+        keep: &Reduction,
         deadline: Instant,
     ) -> Result<SeriesPage, ReadError> {
         loop {
             let open = self.open.open_series(partition, selection.clone(), deadline).await?;
-            let stored = self.stored.scan(partition, selection).await?;
+            let last = open.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
+            let stored = match keep {
+                Reduction::Totals => self.stored.totals(partition, selection, last).await?,
+                _ => self.stored.scan(partition, selection).await?,
+            };
             if let Some(first) = open.iter().position(|table| table.base == stored.at.consumed) {
                 return Ok(open
                     .into_iter()

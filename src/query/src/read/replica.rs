@@ -9,6 +9,7 @@
 
 use async_trait::async_trait;
 use cluster_base::{Offset, PartitionId};
+use hourmark_model::domain::AppId;
 use hourmark_model::format::{
     AppHours, AppSelection, HourSelection, OpenSelection, OpenSeries, OpenWindows, RESTORING_MESSAGE, SeriesSelection,
     StoredApps, StoredHours, StoredSeries, StoredSummary,
@@ -32,6 +33,17 @@ pub trait StoredReads: Send + Sync + 'static {
 
     /// A page of a scan, all of the same `consumed`.
     async fn scan(&self, partition: PartitionId, selection: &SeriesSelection) -> Result<StoredSeries, ReadError>;
+
+    /// A page of a scan of which only the totals are needed. It may merge apps under the name of the first one, if it ends with the app
+    /// `last` at the latest.
+    async fn totals(
+        &self,
+        partition: PartitionId,
+        selection: &SeriesSelection,
+        _last: Option<AppId>,
+    ) -> Result<StoredSeries, ReadError> {
+        self.scan(partition, selection).await
+    }
 
     /// Waits until the stored rows include everything up to `offset`. Returns `false` if they do not by the deadline.
     async fn wait_consumed(&self, partition: PartitionId, offset: Offset, deadline: Instant)

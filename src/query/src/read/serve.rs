@@ -75,7 +75,7 @@ impl LedPartitions {
         keep: Reduction,
         deadline: Instant,
     ) -> Result<SeriesResponse, ReadError> {
-        let page = self.scan(partition, &selection, deadline).await?;
+        let page = self.scan(partition, &selection, &keep, deadline).await?;
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if keep == Reduction::Apps { RESPONSE_BYTES_MAX } else { usize::MAX };

@@ -264,7 +264,7 @@ impl Measures {
             .zip(self.below)
             .map(|(objective, limit)| SloResponse::new(objective, self.count_good(rollup, limit), rollup.count()));
         let histogram = self.has_histogram.then(|| histogram::buckets(rollup, &self.sketch));
-        Measured { numbers: Numbers::new(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
+        Measured { numbers: Numbers::in_table(rollup, &self.quantiles, &self.sketch), below, apdex, slo, histogram }
     }
 
     /// Compares two rollups that are not empty. `now` covers `span_ratio` times as much time as `before`.

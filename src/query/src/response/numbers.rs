@@ -1,7 +1,7 @@
 //! The statistics that every response reports for a rollup: exact values, and estimated quantiles with their bounds.
 
 use super::milliseconds::Milliseconds;
-use hourmark_model::domain::{Quantile, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{Estimate, Quantile, ResponseTime, Rollup, SketchConfig, table_quantiles};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -79,9 +79,23 @@ pub struct QuantileResponse {
 impl Numbers {
     /// The numbers of a rollup with at least one event (asserted).
     pub fn new(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) -> Numbers {
+        Numbers::estimated_by(Rollup::quantiles, rollup, quantiles, sketch)
+    }
+
+    /// The same numbers, for one of many rollups.
+    pub fn in_table(rollup: &Rollup, quantiles: &[Quantile], sketch: &SketchConfig) -> Numbers {
+        Numbers::estimated_by(table_quantiles, rollup, quantiles, sketch)
+    }
+
+    fn estimated_by(
+        estimate: fn(&Rollup, &[Quantile], &SketchConfig) -> Vec<Estimate>,
+        rollup: &Rollup,
+        quantiles: &[Quantile],
+        sketch: &SketchConfig,
+    ) -> Numbers {
         assert!(rollup.count() > 0, "a rollup without events has no numbers");
         let with_median: Vec<Quantile> = std::iter::once(Quantile::MEDIAN).chain(quantiles.iter().copied()).collect();
-        let estimates = rollup.quantiles(&with_median, sketch);
+        let estimates = estimate(rollup, &with_median, sketch);
         // An estimate that was limited to the smallest or largest value has its digits.
         let extremes = [rollup.min(), rollup.max()];
         let written = |ms: f64, exact: Option<ResponseTime>| {

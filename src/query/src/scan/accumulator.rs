@@ -63,7 +63,10 @@ impl Accumulator {
     /// What to keep of a page.
     pub fn of(page: SeriesPage, routes: &RouteFilter, keep: &Reduction, sketch: &SketchConfig) -> Accumulator {
         let (mut series, mut totals, mut route_events) = (page.series, Vec::new(), 0);
-        if *keep != Reduction::Apps {
+        if *keep == Reduction::Totals {
+            let apps = series.iter_mut().filter(|series| series.route.is_none());
+            apps.for_each(|app| merge_into(&mut totals, std::mem::take(&mut app.rollups), sketch));
+        } else if *keep != Reduction::Apps {
             let apps = series.iter().filter(|series| series.route.is_none());
             apps.flat_map(|app| &app.rollups).for_each(|(place, rollup)| add_to(&mut totals, *place, rollup, sketch));
         }
@@ -81,7 +84,7 @@ impl Accumulator {
 
     /// Adds what was kept of other series.
     pub fn add(&mut self, other: Accumulator, keep: &Reduction, sketch: &SketchConfig) {
-        other.totals.iter().for_each(|(place, rollup)| add_to(&mut self.totals, *place, rollup, sketch));
+        merge_into(&mut self.totals, other.totals, sketch);
         self.series_count += other.series_count;
         self.route_events += other.route_events;
         self.has_overflow |= other.has_overflow;
@@ -91,7 +94,22 @@ impl Accumulator {
 
     /// The total of the period at `place`, if that has events.
     pub fn total(&self, place: usize) -> Option<&Rollup> {
-        self.totals.iter().find(|total| total.0 == place).map(|(_, rollup)| rollup)
+        self.totals.binary_search_by_key(&place, |(place, _)| *place).ok().map(|found| &self.totals[found].1)
+    }
+}
+
+/// Merges rollups, ascending by their places, into others.
+fn merge_into(totals: &mut Vec<(usize, Rollup)>, others: Vec<(usize, Rollup)>, sketch: &SketchConfig) {
+    let known = totals.len();
+    for (place, rollup) in others {
+        match totals[..known].binary_search_by_key(&place, |(place, _)| *place) {
+            Ok(found) => totals[found].1.merge_whole(&rollup, sketch),
+            Err(_) => totals.push((place, rollup)),
+        }
+    }
+    if totals.len() > known {
+        // Two sorted runs, which this merges in one pass.
+        totals.sort_by_key(|(place, _)| *place);
     }
 }
 

@@ -9,6 +9,8 @@ mod pages;
 mod resolutions;
 mod scrape;
 
+pub use pages::Page;
+
 use accumulator::Reduction;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{OutcomeKind, Route};

@@ -14,7 +14,7 @@ use futures::future::try_join_all;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use hourmark_model::domain::{AppId, Minute, slot_of};
 use hourmark_model::format::{AppFilter, Cursor, ScanSelection, SeriesSelection, Spans};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -22,14 +22,38 @@ use tokio::time::{Instant, timeout_at};
 /// Apps and hours that are read for one page: some milliseconds of work, and a few MB.
 const PAGE_READS: usize = 4096;
 
+/// A page of totals is longer by this many reads for each period, because sending and merging a period costs as much as a few reads.
+const PERIOD_READS: usize = 16;
+
 /// Pages of one question that are under way at a time.
 const PAGES_AT_ONCE: usize = 4;
+
+/// Pages that an export reads at a time.
+const ROUND_PAGES: usize = 2;
+
+/// The periods of a scan are divided among cores only if each gets this many. Each share passes a read barrier of its own.
+const SHARE_PERIODS_MIN: usize = 256;
 
 /// A question that is not answered after this long is given up. It has then read some ten million hours.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What was kept of a page, and how far this node's replica was if that was read.
 pub type Page = (Accumulator, Option<AsOf>);
+
+/// A part of a scan whose pages are read one after the other.
+struct Part {
+    partition: PartitionId,
+    /// Selects its next page.
+    selection: SeriesSelection,
+    /// The place of its first period among those of the scan.
+    first_place: usize,
+}
+
+impl Part {
+    fn is_within_app(&self) -> bool {
+        self.selection.after.as_ref().is_some_and(|after| after.route.is_some())
+    }
+}
 
 impl Query {
     /// What a scan keeps of all its pages. `as_of` has the oldest state of each partition that was read at this node.
@@ -63,16 +87,60 @@ impl Query {
         scan: Scan,
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
-        self.pages_at_once(scan, consistency, PAGES_AT_ONCE).await
+        let (query, keep, is_local) = (self.clone(), scan.keep.clone(), matches!(consistency, Consistency::Local(_)));
+        let of_parts = stream::iter(self.parts(scan, consistency).await?).map(move |part| {
+            let pages =
+                stream::try_unfold((query.clone(), keep.clone(), Some(part)), move |(query, keep, part)| async move {
+                    let Some(part) = part else { return Ok(None) };
+                    let (page, rest) = query.read_part(&part, &keep, is_local).await?;
+                    Ok(Some((page, (query, keep, rest))))
+                });
+            pages.boxed()
+        });
+        Ok(of_parts.flatten_unordered(PAGES_AT_ONCE).boxed())
     }
 
-    /// Like [`Query::pages`], with so many under way at a time.
-    pub async fn pages_at_once(
+    /// Like [`Query::pages`], but the series of an app are consecutive, and no page is in flight between two rounds. Such a page would
+    /// run into its deadline while a slow client takes the earlier ones.
+    pub async fn rounds_of_pages(
+        &self,
+        scan: Scan,
+        consistency: &Consistency,
+    ) -> Result<BoxStream<'static, Result<Vec<Page>, Error>>, Error> {
+        let (query, keep, is_local) = (self.clone(), scan.keep.clone(), matches!(consistency, Consistency::Local(_)));
+        let parts = VecDeque::from(self.parts(scan, consistency).await?);
+        let rounds = stream::try_unfold((query, keep, parts), move |(query, keep, mut parts)| async move {
+            let Some(first) = parts.front() else { return Ok(None) };
+            let round: Vec<Part> =
+                parts.drain(..if first.is_within_app() { 1 } else { ROUND_PAGES.min(parts.len()) }).collect();
+            let read = try_join_all(round.iter().map(|part| query.read_part(part, &keep, is_local))).await?;
+            let (mut pages, mut unfinished) = (Vec::new(), None);
+            for (part, (page, rest)) in round.into_iter().zip(read) {
+                match rest {
+                    // Only one app can continue in the next round, so this page is read again later.
+                    Some(rest) if rest.is_within_app() && unfinished.is_some() => parts.push_back(part),
+                    Some(rest) if rest.is_within_app() => {
+                        unfinished = Some(page);
+                        parts.push_front(rest);
+                    }
+                    rest => {
+                        pages.push(page);
+                        parts.extend(rest);
+                    }
+                }
+            }
+            pages.extend(unfinished);
+            Ok(Some((pages, (query, keep, parts))))
+        });
+        Ok(rounds.boxed())
+    }
+
+    /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
+    async fn parts(
         &self,
         Scan { apps, routes, outcome, periods, keep }: Scan,
         consistency: &Consistency,
-        at_once: usize,
-    ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
+    ) -> Result<Vec<Part>, Error> {
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
@@ -87,20 +155,36 @@ impl Query {
             try_join_all(parts.iter().map(|(id, _)| self.wait_consumed(*id, token.offset(*id)))).await?;
         }
         self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
-        let query = self.clone();
-        let of_parts = stream::iter(parts).map(move |(partition, apps)| {
-            let (routes, periods) = (routes.clone(), periods.clone());
-            let first = SeriesSelection { apps, routes, outcome, after: None, periods, reads_max: PAGE_READS };
-            let pages =
-                stream::try_unfold((query.clone(), keep.clone(), Some(first)), move |(query, keep, next)| async move {
-                    let Some(selection) = next else { return Ok(None) };
-                    let (page, through) = query.read_page(partition, &selection, &keep, is_local).await?;
-                    let next = through.map(|through| SeriesSelection { after: Some(through), ..selection });
-                    Ok(Some((page, (query, keep, next))))
-                });
-            pages.boxed()
-        });
-        Ok(of_parts.flatten_unordered(at_once).boxed())
+        let is_totals = keep == Reduction::Totals;
+        let shares =
+            if is_totals { (PAGES_AT_ONCE / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN) } else { 1 };
+        let share_periods = periods.0.len().div_ceil(shares.max(1)).max(1);
+        let reads_max = PAGE_READS + if is_totals { PERIOD_READS * share_periods } else { 0 };
+        let mut divided = Vec::new();
+        for (partition, apps) in parts {
+            for first_place in (0..periods.0.len().max(1)).step_by(share_periods) {
+                let periods = Spans(periods.0.iter().skip(first_place).take(share_periods).cloned().collect());
+                let selection = SeriesSelection {
+                    apps: apps.clone(),
+                    routes: routes.clone(),
+                    outcome,
+                    after: None,
+                    periods,
+                    reads_max,
+                };
+                divided.push(Part { partition, selection, first_place });
+            }
+        }
+        Ok(divided)
+    }
+
+    /// Returns the next page of a part, and the rest of the part.
+    async fn read_part(&self, part: &Part, keep: &Reduction, is_local: bool) -> Result<(Page, Option<Part>), Error> {
+        let (mut page, through) = self.read_page(part.partition, &part.selection, keep, is_local).await?;
+        page.0.totals.iter_mut().for_each(|(place, _)| *place += part.first_place);
+        let rest =
+            |through| Part { selection: SeriesSelection { after: Some(through), ..part.selection.clone() }, ..*part };
+        Ok((page, through.map(rest)))
     }
 
     /// Merges an app's events in a period that may begin and end within an hour. Also returns whether the app has any events.
@@ -159,7 +243,10 @@ impl Query {
         is_local: bool,
     ) -> Result<(Page, Option<Cursor>), Error> {
         if is_local {
-            let stored = self.stored().scan(partition, selection).await?;
+            let stored = match keep {
+                Reduction::Totals => self.stored().totals(partition, selection, None).await?,
+                _ => self.stored().scan(partition, selection).await?,
+            };
             stored.page.undivided.map_or(Ok(()), |hour| Err(Error::Undivided(hour)))?;
             let through = stored.page.through.clone();
             let (routes, keep, sketch) = (selection.routes.clone(), keep.clone(), self.settings().sketch.clone());

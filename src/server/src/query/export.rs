@@ -24,6 +24,8 @@ use axum::response::Response;
 use axum::routing::get;
 use bytes::Bytes;
 use file::{File, Format};
+use futures::StreamExt as _;
+use futures::future::try_join;
 use futures::stream::{self, TryStreamExt as _};
 use hourmark_auth::{Reservation, SharedLimit};
 use hourmark_metrics::Resource;
@@ -36,7 +38,7 @@ use hourmark_query::request::time_range::{Cut, Step, TimeRange, Times};
 use hourmark_query::request::{Consistency, ConsistencyName, parse_group_by};
 use hourmark_query::response::AsOf;
 use hourmark_query::scan::accumulator::Reduction;
-use hourmark_query::scan::{EventFilter, PERIODS_MAX, Scan};
+use hourmark_query::scan::{EventFilter, PERIODS_MAX, Page, Scan};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -194,22 +196,32 @@ impl Export {
         let overflowed = self.has_overflow(query, periods.hours()).await?;
         let scan = self.scan(periods, Reduction::Apps);
         let file = File::new(self.format, &scan, self.measures, &query.settings().sketch)?;
-        // One at a time: a second page would lie half read, and run into its deadline, while a slow client takes the first.
-        let pages = query.pages_at_once(scan, &self.consistency, 1).await?;
+        let rounds = query.rounds_of_pages(scan, &self.consistency).await?.fuse();
         let query = query.clone();
-        let parts = stream::try_unfold((pages, Some(file), place), move |(mut pages, file, place)| {
-            let query = query.clone();
-            async move {
-                let Some(mut file) = file else { return Ok(None) };
-                let page = pages.try_next().await?;
-                let write = move || match page {
-                    Some((page, _)) => file.add(&page.series).map(|bytes| (bytes, Some(file))),
-                    None => file.finish().map(|bytes| (bytes, None)),
-                };
-                let (bytes, file) = query.compute(write).await?;
-                Ok::<_, Error>(Some((Bytes::from(bytes), (pages, file, place))))
-            }
-        });
+        let parts = stream::try_unfold(
+            (rounds, Vec::<Page>::new(), Some(file), place),
+            move |(mut rounds, pages, file, place)| {
+                let query = query.clone();
+                async move {
+                    let Some(mut file) = file else { return Ok(None) };
+                    let is_last = rounds.is_done();
+                    let write = move || {
+                        let mut bytes = Vec::new();
+                        for (page, _) in pages {
+                            bytes.extend(file.add(&page.series)?);
+                        }
+                        if is_last {
+                            file.finish().map(|end| ([bytes, end].concat(), None))
+                        } else {
+                            Ok((bytes, Some(file)))
+                        }
+                    };
+                    // The next pages are read while these are written.
+                    let ((bytes, file), pages) = try_join(query.compute(write), rounds.try_next()).await?;
+                    Ok::<_, Error>(Some((Bytes::from(bytes), (rounds, pages.unwrap_or_default(), file, place))))
+                }
+            },
+        );
         let parts = parts.inspect_err(|error| tracing::warn!(%error, "export aborted"));
         let is_local = matches!(self.consistency, Consistency::Local(_));
         let headers = [

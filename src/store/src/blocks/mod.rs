@@ -1,7 +1,5 @@
 //! Reads the rollups in the row store, where neighbouring hours of a series are kept together in a [`Block`]. All calls block.
 //!
-//! Everything here says "hour" for a window of any [series](crate::rows::series), also for a minute.
-//!
 //! **An hour is in the first block whose key is not below it, or nowhere.** Hours move between blocks while others read
 //! ([`crate::blocks::packing`]), but this holds at every moment. So each block is looked up afresh, from the first hour that is still
 //! wanted, and what it has before that hour is skipped.
@@ -45,10 +43,7 @@ impl Blocks<'_> {
     /// The first block of any series that ends after `place`; without one, the first of all.
     pub fn first_after(&self, place: Option<&SeriesWindow>) -> Result<Option<(Series, Block)>, Error> {
         let from = place.map_or(vec![RowKind::Rollup as u8], |(series, hour)| [series.suffix(*hour), vec![0]].concat());
-        // Other kinds of rows lie between the apps and their breakdowns.
-        let app = if from[..] < keys::APPS_END[..] { self.first_in(&from, &keys::APPS_END)? } else { None };
-        let breakdown = || self.first_in(&from.max(vec![RowKind::LabelHours as u8]), &[RowKind::Minutes as u8 + 1]);
-        app.map_or_else(breakdown, |app| Ok(Some(app)))
+        self.first_in(&from, &keys::APPS_END)
     }
 
     /// The block that has `hour`, if any has: the series' first one that ends with it or later.

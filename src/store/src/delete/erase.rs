@@ -8,14 +8,17 @@ use super::tombstones::Tombstone;
 use super::walk::Walk;
 use crate::error::Error;
 use crate::read::Reader;
-use crate::rows::series::{ALL_WINDOWS, Bucket, Series};
+use crate::rows::series::Series;
+use crate::segments::cursor::Cursors;
 use crate::state::breakdowns::BreakdownTotals;
 use crate::state::recent::Recent;
 use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
+use cluster_base::environment::has_too_many_files;
 use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Selection};
 use hourmark_model::format::{Command, Quarantined};
+use hourmark_model::segment::{Bucket, Checksum, Checksummer, SeriesKey};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,6 +27,9 @@ use std::sync::Arc;
 const STEP_ROLLUPS: usize = 1024;
 /// Looking an app up takes as long as reading so many.
 const APP_ROLLUPS: usize = 16;
+/// So many bytes of a chunk take as long to read as one rollup.
+const ROLLUP_BYTES: usize = 256;
+
 /// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
 const OUTCOMES_MAX: usize = 256;
 
@@ -40,6 +46,10 @@ pub struct Erasing {
     buckets: BTreeSet<Bucket>,
     /// The hours that are erased in them.
     bucket_hours: Range<Hour>,
+    /// The segments at the checkpoint's base.
+    cursors: Cursors,
+    /// The buckets that have erased cells.
+    erased_buckets: BTreeSet<Bucket>,
     /// The change of the breakdowns' totals.
     breakdowns: BreakdownTotals,
     found: Erased,
@@ -53,9 +63,9 @@ pub struct Erasing {
 }
 
 impl Erasing {
-    /// Begins the command at `offset`, in a state whose last expiry was `expiry`.
-    pub fn new(offset: Offset, command: Arc<Command>, expiry: &Expiry) -> Erasing {
-        let erases = command.erases(expiry).is_some();
+    /// Begins the command at `offset`.
+    pub fn new(offset: Offset, command: Arc<Command>, inner: &Inner) -> Erasing {
+        let erases = command.erases(&inner.summary.erasures.expiry).is_some();
         let walk = (erases || matches!(*command, Command::Count(_))).then(Walk::default);
         let (last_app, found, revision_floor, digest, quarantined) = Default::default();
         Erasing {
@@ -66,6 +76,8 @@ impl Erasing {
             last_app,
             buckets: BTreeSet::new(),
             bucket_hours: Range::default(),
+            cursors: Cursors::new(Arc::clone(inner.segments.buckets())),
+            erased_buckets: BTreeSet::new(),
             breakdowns: BreakdownTotals::default(),
             found,
             revision_floor,
@@ -79,8 +91,13 @@ impl Erasing {
     pub fn step(&mut self, reader: &Reader) -> Result<bool, Error> {
         let mut read = 0;
         while read < STEP_ROLLUPS {
-            if let Some(bucket) = self.buckets.pop_first() {
-                read += self.read_bucket(reader, bucket)?;
+            if let Some(&bucket) = self.buckets.first() {
+                match self.read_bucket(reader, bucket) {
+                    // That passes, whereas an error would stop the node.
+                    Err(Error::Rows(error)) if has_too_many_files(&error) => break,
+                    rollups => read += rollups?,
+                }
+                self.buckets.pop_first();
                 continue;
             }
             let Some(walk) = &mut self.walk else { return Ok(false) };
@@ -92,15 +109,12 @@ impl Erasing {
                 return self.read_quarantined(reader).map(|()| true);
             };
             let series = Series::of_app(&app);
-            let page = reader.windows(&series, hours.clone(), STEP_ROLLUPS)?;
+            let page = reader.range(&app, hours.clone(), STEP_ROLLUPS)?;
             let end = page.rows.last().filter(|_| page.has_more).map_or(hours.end, |(last, _)| Hour(last.0 + 1));
             walk.reach(end);
             self.bucket_hours = hours.start..end;
-            let inner = reader.shared.lock();
-            let totals = inner.summary.breakdowns.as_ref().filter(|_| self.erases);
-            self.buckets
-                .extend(page.rows.iter().flat_map(|(hour, _)| totals.map(|totals| totals.buckets(*hour))).flatten());
-            drop(inner);
+            let buckets = page.rows.iter().flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour)]);
+            self.buckets.extend(buckets.filter(|bucket| self.erases && self.cursors.has(*bucket)));
             for (hour, stored) in &page.rows {
                 self.found += Erased { apps: 0, hours: 1, events: stored.rollup.events() };
                 self.digest ^= rollup_hash(&series.suffix(*hour), stored);
@@ -115,19 +129,28 @@ impl Erasing {
         Ok(true)
     }
 
-    /// Reads the erased rollups of `last_app` in a bucket. Returns how much work that was, in rollups.
+    /// Reads the erased cells of `last_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
         let app = self.last_app.as_ref().expect("buckets are those of an app's hours");
-        let windows = if matches!(bucket, Bucket::Day(_)) { self.bucket_hours.clone() } else { ALL_WINDOWS };
-        let mut read = APP_ROLLUPS;
-        for series in reader.series_with(&bucket.app_prefix(app))? {
-            for (window, stored) in reader.windows(&series, windows.clone(), usize::MAX)?.rows {
-                self.breakdowns.remove(bucket, &stored.rollup, rollup_hash(&series.suffix(window), &stored));
-                self.revision_floor = self.revision_floor.max(stored.revision + 1);
-                read += 1;
-            }
+        let (whole, windows) =
+            (SeriesKey::encode(app, None), bucket.windows_of(|hour| self.bucket_hours.contains(&hour)));
+        let (mut checksummer, mut erased, mut bytes) =
+            (Checksummer::new(&reader.shared.sketch), Checksum::default(), 0);
+        self.cursors.visit(
+            (bucket, windows),
+            app,
+            &whole,
+            |key, _| key.0.starts_with(&whole),
+            &mut |key, chunk, windows| {
+                bytes += chunk.0.len();
+                checksummer.of(bucket, key, chunk, windows).map(|checksum| erased += checksum)
+            },
+        )?;
+        if erased != Checksum::default() {
+            self.breakdowns.remove(bucket, erased);
+            self.erased_buckets.insert(bucket);
         }
-        Ok(read)
+        Ok(APP_ROLLUPS + bytes / ROLLUP_BYTES)
     }
 
     fn read_quarantined(&mut self, reader: &Reader) -> Result<(), Error> {
@@ -191,7 +214,9 @@ impl Erasing {
         if let Some(totals) = &mut inner.summary.breakdowns {
             totals.apply(&self.breakdowns);
         }
-        inner.tombstones.0.push(Arc::new(tombstone));
+        let tombstone = Arc::new(tombstone);
+        self.erased_buckets.iter().for_each(|bucket| inner.segments.erase(*bucket, &tombstone));
+        inner.tombstones.0.push(tombstone);
         inner.epoch += 1;
         inner.quarantine_changes += self.quarantined.len();
     }

@@ -1,7 +1,8 @@
 //! Tombstones hide erased rollups from the moment of the erasure until they are [swept](super::sweep) out of the row store. Pure.
 //!
 //! Rollups that begin after an erasure have higher revisions than all that it has removed. So a tombstone tells them apart, and no cache
-//! takes a new rollup for an old one. Tombstones are a replica's own matter: they are in no snapshot and no digest.
+//! takes a new rollup for an old one. Segments have no revisions, and [list](crate::segments::list) their tombstones instead.
+//! Tombstones are a replica's own matter: they are in no snapshot and no digest.
 //!
 //! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard.
 
@@ -27,12 +28,17 @@ pub struct Tombstone {
 impl Tombstone {
     /// Whether this rollup is erased.
     pub fn hides(&self, series: &Series, hour: Hour, stored: &StoredRollup) -> bool {
-        stored.revision < self.revision_floor && self.covers(series, hour)
+        self.hides_in(series.app_name(), hour, stored)
     }
 
-    /// Whether it has selected this window.
-    pub fn covers(&self, series: &Series, window: Hour) -> bool {
-        self.selection.contains(series.app_name(), series.hour_of(window))
+    /// Whether a rollup in this hour of an app is erased.
+    pub fn hides_in(&self, app: &str, hour: Hour, stored: &StoredRollup) -> bool {
+        stored.revision < self.revision_floor && self.selection.contains(app, hour)
+    }
+
+    /// Whether it has selected this hour.
+    pub fn covers(&self, series: &Series, hour: Hour) -> bool {
+        self.selection.contains(series.app_name(), hour)
     }
 
     /// Whether somebody requested the erasure, as opposed to hours that have expired.

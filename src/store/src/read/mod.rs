@@ -7,18 +7,20 @@
 //! Reads block: for microseconds if one row is read from the store, and for as long as a flush applies a batch if one does,
 //! because sled lets nobody read meanwhile. Reads of ranges and lists belong on a thread for blocking work.
 
+mod page;
 pub mod scan;
+mod slices;
 
 use super::error::{Error, damaged};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::rows::keys::{Generation, RowKind};
-use crate::rows::series::{ALL_WINDOWS, Bucket, Series};
+use crate::rows::series::{ALL_HOURS, Series};
 use crate::rows::{keys, prefix_end};
 use crate::state::quarantine;
 use crate::state::recent::Recent;
 use crate::state::recent_row::RecentRow;
 use cluster_base::Offset;
-use hourmark_model::domain::{AppId, Hour, Rollup, Route};
+use hourmark_model::domain::{AppId, Hour, Rollup};
 use hourmark_model::format::{
     AppHours, Block, FilledHours, Quarantined, StoredApps, StoredAt, StoredHours, StoredRollup, StoredSummary,
 };
@@ -71,13 +73,8 @@ impl Reader {
 
     /// An app's hours in a range, oldest first, at most `limit`.
     pub fn range(&self, app: &AppId, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
-        self.windows(&Series::of_app(app), hours, limit)
-    }
-
-    /// The same for the windows of any series. It does not check whether minutes have expired.
-    pub(crate) fn windows(&self, series: &Series, hours: Range<Hour>, limit: usize) -> Result<StoredHours, Error> {
         let add = |rows: &mut Vec<_>, hour, row| rows.push((hour, row));
-        let Folded { at, content: rows, has_more, is_known } = self.fold(series, hours, limit, add)?;
+        let Folded { at, content: rows, has_more, is_known } = self.fold(&Series::of_app(app), hours, limit, add)?;
         Ok(StoredHours { at, rows, has_more, is_known })
     }
 
@@ -123,31 +120,6 @@ impl Reader {
         Ok(Folded { at, content, has_more, is_known })
     }
 
-    /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
-    pub fn routes(&self, app: &AppId, day: Hour) -> Result<Vec<Route>, Error> {
-        Ok(self.series_with(&Bucket::Day(day).routes_prefix(app))?.iter().filter_map(Series::route).collect())
-    }
-
-    /// Returns the series that have rollups and whose keys begin with `prefix`. It does not check whether minutes have expired.
-    pub(crate) fn series_with(&self, prefix: &[u8]) -> Result<BTreeSet<Series>, Error> {
-        let end = prefix_end(prefix);
-        let (_, all) = self.consistently(
-            |recent| recent.series(prefix, &end).cloned().collect::<BTreeSet<_>>(),
-            |generation, mut all| {
-                let (blocks, mut from) = (self.shared.blocks(generation), prefix.to_vec());
-                let may_be_erased = !self.shared.tombstones().0.is_empty();
-                while let Some((series, _)) = blocks.first_in(&from, &end)? {
-                    from = series.end();
-                    if !may_be_erased || self.first_stored(generation, &series)?.is_some() {
-                        all.insert(series);
-                    }
-                }
-                Ok(all)
-            },
-        )?;
-        Ok(all)
-    }
-
     /// Apps whose names begin with `prefix` and come after `after`, at most `limit`.
     pub fn apps(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<StoredApps, Error> {
         let (from, first_name) = match after {
@@ -175,13 +147,13 @@ impl Reader {
     pub fn hours_near(&self, app: &AppId, hour: Hour) -> Result<FilledHours, Error> {
         let app = &Series::of_app(app);
         let (_, near) = self.consistently(
-            |recent| recent.range(app, &ALL_WINDOWS).map(|(hour, _)| hour).collect(),
+            |recent| recent.range(app, &ALL_HOURS).map(|(hour, _)| hour).collect(),
             |generation, mut hours: Vec<Hour>| {
                 let (blocks, tombstones) = (self.shared.blocks(generation), self.shared.tombstones());
                 let after = |block: &Block| Hour(block.last().0.saturating_add(1));
                 let start = blocks.before(app, Some(hour))?.as_ref().map_or(Hour(0), after);
                 let Some(block) = blocks.at(app, hour)? else {
-                    return Ok(FilledHours { span: start..ALL_WINDOWS.end, hours });
+                    return Ok(FilledHours { span: start..ALL_HOURS.end, hours });
                 };
                 for (hour, encoded) in blocks.unpack(app, &block)?.hours_from(start) {
                     let is_erased = tombstones.cover(app, hour)
@@ -294,7 +266,7 @@ impl Reader {
         let tombstones = self.shared.tombstones();
         let mut first = self.shared.blocks(generation).at(series, Hour(0))?.map(|block| block.first());
         if first.take_if(|first| tombstones.cover(series, *first)).is_some() {
-            self.merged(generation, series, ALL_WINDOWS, Vec::new(), |hour, _| {
+            self.merged(generation, series, ALL_HOURS, Vec::new(), |hour, _| {
                 first = Some(hour);
                 ControlFlow::Break(())
             })?;
@@ -324,7 +296,7 @@ impl Reader {
                 first = kept;
             }
             if tombstones.cover(&app, last) {
-                self.merged(generation, &app, ALL_WINDOWS, Vec::new(), |hour, _| {
+                self.merged(generation, &app, ALL_HOURS, Vec::new(), |hour, _| {
                     last = hour;
                     ControlFlow::Continue(())
                 })?;

@@ -18,7 +18,8 @@
 //! | 6 | length of the edge (2, big endian), edge, chunk (8, big endian) | chunk of its window |
 //! | 7 | offset (8, big endian), piece (2, big endian) | piece of a quarantined entry |
 //! | 8 | offset of a command (8, big endian) | its tombstone |
-//! | 9, 10 | the key of a [series](super::series), window (4, big endian) | block of a route's hours, or of minutes |
+//! | 9, 10 | see [`crate::segments::convert`] | routes and minutes of format version 3, until they are converted |
+//! | 11 | [bucket](Bucket::to_bytes) | the list of its segments. In a snapshot, the key of a series follows, and the value is a chunk |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new one; then the row that names the
 //! current generation is changed, which replaces the whole state at once.
@@ -27,6 +28,7 @@
 
 use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, Hour};
+use hourmark_model::segment::Bucket;
 use std::ops::Bound;
 
 /// What a row holds.
@@ -49,10 +51,12 @@ pub enum RowKind {
     Quarantined = 7,
     /// What hides erased rollups.
     Tombstone = 8,
-    /// Hours of a label, such as a route.
+    /// Hours of a route, in format version 3.
     LabelHours = 9,
-    /// Minutes of an app or a label.
+    /// Minutes of an app or a route, in format version 3.
     Minutes = 10,
+    /// The segments of a bucket.
+    Segments = 11,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
@@ -105,7 +109,7 @@ pub fn state() -> Vec<u8> {
     vec![RowKind::State as u8]
 }
 
-/// Makes the suffix of a rollup that of another window of its series, which saves an allocation.
+/// Makes the suffix of a rollup that of another hour of its series, which saves an allocation.
 pub fn set_hour(suffix: &mut [u8], hour: Hour) {
     *suffix.last_chunk_mut().expect("the suffix of a rollup ends with its hour") = hour.0.to_be_bytes();
 }
@@ -178,6 +182,11 @@ pub fn tombstone(offset: u64) -> Vec<u8> {
     [&[RowKind::Tombstone as u8][..], &offset.to_be_bytes()].concat()
 }
 
+/// The suffix of the list of a bucket's segments.
+pub fn segments(bucket: Bucket) -> Vec<u8> {
+    [&[RowKind::Segments as u8][..], &bucket.to_bytes()].concat()
+}
+
 /// The kind of a suffix.
 pub fn kind(suffix: &[u8]) -> Option<RowKind> {
     let kinds = [
@@ -191,6 +200,7 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::Tombstone,
         RowKind::LabelHours,
         RowKind::Minutes,
+        RowKind::Segments,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }

@@ -14,6 +14,7 @@ pub(crate) mod damage;
 pub(crate) mod guarded;
 pub mod journal;
 pub(crate) mod keys;
+pub(crate) mod paging;
 pub(crate) mod series;
 pub mod sled;
 

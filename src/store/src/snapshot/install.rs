@@ -1,10 +1,10 @@
 //! Replaces a partition's state by a snapshot. A crash at any moment leaves the old state or the new one.
 //!
-//! 1. The snapshot's rows are written into a new generation, which nobody reads yet, and are checked on the way.
+//! 1. The snapshot's rows are written into a new generation and new segments, which nobody reads yet, and are checked on the way.
 //! 2. When all of them are there and durable, one row makes that generation the current one.
 //! 3. The rows of other generations are removed in the background, and again whenever the partition is opened.
 
-use super::totals::RowTotals;
+use super::totals::Totals;
 use super::{Capture, TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::blocks::packing::Packing;
 use crate::dedup::{Identities, Limits};
@@ -13,14 +13,20 @@ use crate::error::Error;
 use crate::rows::keys::RowKind;
 use crate::rows::series::Series;
 use crate::rows::{Row, RowBatch, RowStore, flush_since, keys};
+use crate::segments::convert::OldKey;
+use crate::segments::list::Buckets;
+use crate::segments::loader::{self, Loader};
+use crate::segments::publish;
 use crate::state::load::{encode_current, window_row};
+use crate::state::recent_row::rollup_hash;
 use crate::state::summary::{StateSummary, row_hash};
 use crate::state::tail::Tail;
 use crate::state::{Condition, PartitionState, Shared};
 use cluster_base::history::{self, Observation};
 use cluster_base::{Durable, SnapshotChunks};
-use hourmark_model::domain::Hour;
+use hourmark_model::domain::{Hour, SketchConfig};
 use hourmark_model::format::{StoredRollup, codec};
+use hourmark_model::segment::{Bucket, Chunk, SeriesKey};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -34,7 +40,7 @@ pub struct Checker {
     /// The summary, and whether its digest of the rows uses the current hash, see [`StateSummary::decode_any`].
     header: Option<(StateSummary, bool)>,
     identities: Identities,
-    totals: RowTotals,
+    totals: Totals,
     /// The suffix of the last rollup, and that of the last piece of a quarantined entry.
     last: [Vec<u8>; 2],
     rows: u64,
@@ -43,12 +49,12 @@ pub struct Checker {
 
 impl Checker {
     /// A checker that has read nothing yet.
-    pub fn new(limits: Limits) -> Checker {
+    pub fn new(limits: Limits, sketch: &SketchConfig) -> Checker {
         let identities = Identities::new(limits);
         Checker {
             header: None,
             identities,
-            totals: RowTotals::default(),
+            totals: Totals::new(sketch),
             last: Default::default(),
             rows: 0,
             is_over: false,
@@ -102,8 +108,24 @@ impl Checker {
 
     fn read_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), String> {
         self.rows += 1;
+        let is_unconverted = self.header.as_ref().is_some_and(|(summary, _)| summary.unconverted.is_some());
         match keys::kind(suffix) {
-            Some(RowKind::Rollup | RowKind::LabelHours | RowKind::Minutes) => {
+            Some(RowKind::Segments) if !is_unconverted => {
+                let (bucket, key) = Bucket::split(&suffix[1..]).ok_or("the key of a chunk is malformed")?;
+                // The pieces of a large chunk have the same key. One that is repeated changes the digest.
+                if suffix != self.last[0] {
+                    self.follows(suffix)?;
+                }
+                self.totals.add_chunk(bucket, SeriesKey(key), Chunk(value)).map_err(|error| error.to_string())
+            }
+            Some(RowKind::LabelHours | RowKind::Minutes) if is_unconverted => {
+                OldKey::split(suffix).ok_or("the key of a rollup is malformed")?;
+                self.follows(suffix)?;
+                let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
+                self.totals.unconverted ^= rollup_hash(suffix, &stored);
+                Ok(())
+            }
+            Some(RowKind::Rollup) => {
                 let (series, window) = Series::split(suffix).ok_or("the key of a rollup is malformed")?;
                 self.follows(suffix)?;
                 let stored = StoredRollup::decode(value).map_err(|error| error.to_string())?;
@@ -173,22 +195,30 @@ impl PartitionState {
         let losses = shared.rows.losses();
         let clearing = Arc::clone(shared);
         shared.environment.tasks.blocking(move || clearing.clear(generation..generation + 1)).await?;
-        let mut checker = Checker::new(limits);
+        let (mut checker, mut loader) =
+            (Checker::new(limits, &shared.sketch), Loader::new(&shared.files, &shared.sketch));
         while let Some(chunk) = chunks.next().await? {
-            let rows = checker.read(&chunk)?;
             let writer = Arc::clone(shared);
-            shared.environment.tasks.blocking(move || writer.put_rows(generation, rows)).await?;
+            let put =
+                move || writer.put_rows(generation, checker.read(&chunk)?, &mut loader).map(|()| (checker, loader));
+            (checker, loader) = shared.environment.tasks.blocking(put).await?;
         }
-        let (summary, identities) = checker.finish()?;
+        let (mut summary, identities) = checker.finish()?;
         if summary.consumed != durable.position {
             let what = "its log position differs from the announced position".to_owned();
             return Err(Error::Snapshot(what));
         }
+        let (buckets, converted) = shared.environment.tasks.blocking(move || loader.finish()).await?;
+        summary.set_converted(&converted);
+
         // From here on the new generation counts, first on disk, then in memory.
         let summary = StateSummary { membership: durable.membership, ..summary };
-        let (writer, state) = (Arc::clone(shared), summary.encode());
-        shared.environment.tasks.blocking(move || writer.make_current(generation, state, losses)).await?;
-        shared.replace(generation, summary, identities);
+        let (writer, mut batch) = (Arc::clone(shared), RowBatch::default());
+        publish::put_rows(&mut batch, (shared.id, generation), &buckets);
+        batch.put(shared.key(generation, &keys::state()), summary.encode());
+        let make_current = move || writer.make_current(generation, batch, losses, buckets);
+        let buckets = shared.environment.tasks.blocking(make_current).await?;
+        shared.replace(generation, summary, identities, buckets);
         drop(exclusive);
         shared.environment.tasks.spawn("old rollups", self.clone().remove_old_generations());
         Ok(())
@@ -220,15 +250,20 @@ impl Shared {
     }
 
     /// Writes checked rows of a snapshot into a generation that does not count yet.
-    fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>) -> Result<(), Error> {
+    fn put_rows(&self, generation: keys::Generation, rows: Vec<Row>, loader: &mut Loader) -> Result<(), Error> {
         let mut batch = RowBatch::default();
         let mut rollups: Vec<(Series, Hour, StoredRollup)> = Vec::new();
         for (suffix, value) in &rows {
-            match Series::split(suffix) {
-                Some((series, hour)) => {
-                    rollups.push((series, hour, StoredRollup::decode(value).expect("it was checked")))
-                }
-                None => batch.put(self.key(generation, suffix), value.clone()),
+            let stored = || StoredRollup::decode(value).expect("it was checked");
+            if let Some((series, hour)) = Series::split(suffix) {
+                rollups.push((series, hour, stored()));
+            } else if let Some((bucket, key)) = suffix.strip_prefix(&[RowKind::Segments as u8]).and_then(Bucket::split)
+            {
+                loader.add_chunk(bucket, SeriesKey(key), Chunk(value))?;
+            } else if let Some(old) = OldKey::split(suffix) {
+                loader.add_rollup(old.bucket, old.series, old.window, &stored().rollup)?;
+            } else {
+                batch.put(self.key(generation, suffix), value.clone());
             }
         }
         let mut packing = Packing { blocks: self.blocks(generation), running: None, batch: &mut batch };
@@ -244,15 +279,20 @@ impl Shared {
         Ok(())
     }
 
-    /// Makes a generation the current one; durable on return. `losses`: [`RowStore::losses`] from before its first row was
-    /// written, so that it fails if a full disk has lost any.
-    fn make_current(&self, generation: keys::Generation, state: Vec<u8>, losses: u64) -> Result<(), Error> {
-        flush_since(&*self.rows, losses)?;
-        let mut batch = RowBatch::default();
-        batch.put(self.key(generation, &keys::state()), state);
+    /// Applies the last batch of a generation, makes it the current one, and returns its segments; durable on return.
+    ///
+    /// `losses`: [`RowStore::losses`] from before its first row was written, so that it fails if a full disk has lost any.
+    fn make_current(
+        &self,
+        generation: keys::Generation,
+        mut batch: RowBatch,
+        losses: u64,
+        buckets: Buckets,
+    ) -> Result<Buckets, Error> {
+        flush_since(&*self.rows, losses).inspect_err(|_| loader::discard(&self.files, &buckets))?;
         batch.put(keys::current(self.id), encode_current(generation));
         let made = self.rows.apply(batch).and_then(|()| flush_since(&*self.rows, losses));
-        made.map_err(|error| {
+        made.map(|()| buckets).map_err(|error| {
             // Which generation counts is unknown until the next start. Another attempt might remove the rows of the one that
             // does.
             self.environment
@@ -263,7 +303,7 @@ impl Shared {
     }
 
     /// Replaces the state in memory by the installed one.
-    fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities) {
+    fn replace(&self, generation: keys::Generation, summary: StateSummary, identities: Identities, buckets: Buckets) {
         let mut recent = self.lock_recent();
         let mut inner = self.lock();
         assert!(generation > inner.generation, "generation {generation} replaces {}", inner.generation);
@@ -271,8 +311,7 @@ impl Shared {
         inner.identities_at_applied = identities.untracked();
         inner.identities_at_consumed = identities;
         inner.durable = summary.durable();
-        inner.durable_minutes_from = summary.minutes_from();
-        inner.swept_minutes_from = summary.minutes_from();
+        inner.segments.install(buckets);
         inner.summary = summary;
         inner.tail = Tail::default();
         inner.tombstones.0.clear();

@@ -8,9 +8,9 @@
 //! | 1 rows | number of rows (varint), then per row the suffix of its key ([`crate::rows::keys`]) and its value (length, bytes each) |
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
-//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), rollups of all series,
-//! quarantined entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each rollup is a row of its
-//! own here: how a replica keeps them in blocks is its own matter.
+//! The rows are, in this order: windows of producers, windows of edges (the head of each before its chunks), hours of apps, chunks of
+//! routes and minutes, quarantined entries. Each group is in the order of its suffixes. The digests in the header cover these rows. Each hour
+//! is a row of its own here, and each bucket is one segment: how a replica divides them is its own matter.
 //!
 //! Capturing copies no rollups: they are read from the row store page by page, as the receiver takes them. If a flush
 //! overwrites a row before that, it keeps the old value in the snapshot's [`Overlay`].
@@ -28,6 +28,8 @@ use crate::dedup::{IngestNodeSlot, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::rows::keys;
 use crate::rows::keys::{Generation, RowKind};
+use crate::segments::list::Buckets;
+use crate::segments::merge::AllEntries;
 use crate::state::quarantine;
 use crate::state::summary::{StateSummary, row_hash};
 use async_trait::async_trait;
@@ -36,6 +38,7 @@ use cluster_base::environment::lock;
 use cluster_base::{SNAPSHOT_CHUNK_BYTES_MAX, Snapshot, SnapshotChunks};
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_model::format::{StoredRollup, codec};
+use hourmark_model::segment::{Bucket, Chunk, LEVEL_SEGMENTS, SeriesKey};
 use overlay::Overlay;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -67,6 +70,7 @@ pub struct Capture {
     unwritten_entries: BTreeSet<u64>,
     quarantine_changes: usize,
     tombstones: Tombstones,
+    segments: AllEntries,
     /// What to read next.
     stage: Stage,
     /// Rows that were read and not sent yet.
@@ -81,6 +85,7 @@ enum Stage {
     Producers,
     Edges,
     Rollups,
+    Segments,
     Quarantined(Vec<u8>),
     End,
     Over,
@@ -115,6 +120,7 @@ impl PartitionState {
             unwritten_entries: unwritten.quarantined.iter().map(|entry| entry.offset).collect(),
             quarantine_changes: inner.quarantine_changes,
             tombstones: inner.tombstones.clone(),
+            segments: AllEntries::new(Buckets::clone(inner.segments.buckets()), &self.shared.sketch),
             stage: Stage::Header,
             pending: VecDeque::new(),
             rows_sent: 0,
@@ -186,11 +192,20 @@ impl Capture {
         }
         let mut page = overlay.take_page(page);
         drop(overlay);
-        let minutes_from = self.summary.minutes_from();
-        page.retain(|((series, hour), stored)| {
-            !series.has_minutes_before(minutes_from) && !self.tombstones.hide(series, *hour, stored)
-        });
+        page.retain(|((series, hour), stored)| !self.tombstones.hide(series, *hour, stored));
         Ok(Some(page))
+    }
+
+    /// Calls `out` for the next chunks of routes and minutes, which are then in no chunk of the snapshot. Those above `bytes_max` are
+    /// divided. Returns false after the last. Blocks.
+    pub fn next_series(
+        &mut self,
+        bytes_max: usize,
+        out: &mut dyn FnMut(Bucket, SeriesKey<'_>, Chunk<'_>),
+    ) -> Result<bool, Error> {
+        let has_read = self.segments.step(bytes_max, out);
+        self.check_current()?;
+        has_read.inspect_err(|error| self.shared.report(self.generation, error))
     }
 
     /// Takes the windows of the producers, which are then in no chunk.
@@ -242,8 +257,15 @@ impl Capture {
                         page.iter().map(|((series, hour), stored)| (series.suffix(*hour), stored.encode().into()));
                     (rows.collect(), Stage::Rollups)
                 }
-                None => (Vec::new(), Stage::Quarantined(vec![RowKind::Quarantined as u8])),
+                None => (Vec::new(), Stage::Segments),
             },
+            Stage::Segments => {
+                let mut rows = Vec::new();
+                let has_read = self.next_series(SNAPSHOT_CHUNK_BYTES_MAX / 2, &mut |bucket, key, chunk| {
+                    rows.push(([&keys::segments(bucket), key.0].concat(), chunk.0.to_vec()));
+                })?;
+                (rows, if has_read { Stage::Segments } else { Stage::Quarantined(vec![RowKind::Quarantined as u8]) })
+            }
             Stage::Quarantined(from) => {
                 let (page, end) = self.page(&from, RowKind::Quarantined)?;
                 let is_last = end == kind_end(RowKind::Quarantined);
@@ -309,6 +331,10 @@ impl SnapshotChunks for Chunks {
         let chunk = chunk?;
         self.0 = Some(capture);
         Ok(chunk)
+    }
+
+    fn feature_level(&self) -> u16 {
+        if self.0.as_ref().is_some_and(|capture| capture.summary.breakdowns.is_some()) { LEVEL_SEGMENTS } else { 1 }
     }
 }
 

@@ -1,40 +1,52 @@
-//! Adds up the rows of a state, to compare them with its summary. Pure.
+//! Adds up the rollups of a state, to compare them with its summary. Pure.
 
 use crate::rows::series::Series;
 use crate::state::breakdowns::BreakdownTotals;
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;
-use hourmark_model::domain::Hour;
-use hourmark_model::format::StoredRollup;
+use hourmark_model::domain::{Hour, SketchConfig};
+use hourmark_model::format::{Error, StoredRollup};
+use hourmark_model::segment::{Bucket, Checksummer, Chunk, SeriesKey};
 
-/// The totals of the rows that were read so far.
-#[derive(Debug, Default)]
-pub struct RowTotals {
+/// The totals of the rollups that were read so far.
+#[derive(Debug)]
+pub struct Totals {
     /// XOR of the hashes of the apps' hours. The caller adds those of the quarantined entries.
     pub digest: u64,
+    /// The same for routes and minutes in rows of [format version 3](crate::segments::convert).
+    pub unconverted: u64,
     hours: u64,
     /// In these hours.
     events: u128,
     breakdowns: BreakdownTotals,
+    checksummer: Checksummer,
 }
 
-impl RowTotals {
-    /// Counts a rollup.
-    pub fn add(&mut self, series: &Series, window: Hour, stored: &StoredRollup) {
-        let hash = rollup_hash(&series.suffix(window), stored);
-        if let Some(bucket) = series.bucket() {
-            return self.breakdowns.add(bucket, &stored.rollup, hash);
-        }
-        self.hours += 1;
-        self.events += u128::from(stored.rollup.events());
-        self.digest ^= hash;
+impl Totals {
+    /// Returns the totals of nothing.
+    pub fn new(sketch: &SketchConfig) -> Totals {
+        let (digest, unconverted, hours, events, breakdowns) = Default::default();
+        Totals { digest, unconverted, hours, events, breakdowns, checksummer: Checksummer::new(sketch) }
     }
 
-    /// Checks that exactly the rows of the summary were counted. The error says what differs.
-    pub fn check(mut self, summary: &StateSummary) -> Result<(), String> {
-        self.breakdowns.minutes_from = summary.minutes_from();
+    /// Counts the hour of an app.
+    pub fn add(&mut self, series: &Series, hour: Hour, stored: &StoredRollup) {
+        self.hours += 1;
+        self.events += u128::from(stored.rollup.events());
+        self.digest ^= rollup_hash(&series.suffix(hour), stored);
+    }
+
+    /// Checks a chunk completely, and counts it.
+    pub fn add_chunk(&mut self, bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) -> Result<(), Error> {
+        self.breakdowns.add(bucket, self.checksummer.check(bucket, key, chunk)?);
+        Ok(())
+    }
+
+    /// Checks that exactly the rollups of the summary were counted. The error says what differs.
+    pub fn check(&self, summary: &StateSummary) -> Result<(), String> {
         if (self.hours, self.digest) != (summary.rollups, summary.rows_digest)
-            || self.breakdowns != summary.breakdowns.clone().unwrap_or_default()
+            || self.unconverted != summary.unconverted.unwrap_or(0)
+            || !self.breakdowns.has_same_cells(&summary.breakdowns.clone().unwrap_or_default())
         {
             return Err("its rows do not match its digest".to_owned());
         }

@@ -4,8 +4,7 @@
 //! are applied, so that no ack waits for them. The merged rows are put in place in one last step, so that reads see all of a
 //! checkpoint or nothing.
 
-use super::breakdowns::BreakdownTotals;
-use super::cells::{self, SeriesDeltas};
+use super::checkpoint_runs::CheckpointRuns;
 use super::recent::{Recent, SeriesRows};
 use super::recent_row::RecentRow;
 use super::restore::Restoring;
@@ -16,6 +15,8 @@ use crate::delete::erase::Erasing;
 use crate::delete::tombstones::Tombstones;
 use crate::error::Error;
 use crate::rows::keys;
+use crate::rows::series::Series;
+use crate::segments::runs::NewRuns;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::history::{self, Observation};
@@ -26,10 +27,9 @@ use cluster_base::{
 use hourmark_model::domain::{AppId, CLOCK_AHEAD_MAX_MS, Expiry, Hour, Rollup};
 use hourmark_model::format;
 use hourmark_model::format::{
-    Cell, Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, MinuteLimits, RESTORING_RESPONSE,
+    Checkpoint, CheckpointReader, CheckpointResult, Entry, EntryBody, Envelope, MinuteLimits, RESTORING_RESPONSE,
     RestoreStep, StoredRollup,
 };
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -127,7 +127,7 @@ impl Shared {
             return Ok(self.decide_restore_step(position, bytes, step));
         }
         let read = EntryBody::decode(&payload).and_then(|body| match body {
-            EntryBody::Checkpoint(body) => Ok(self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?)),
+            EntryBody::Checkpoint(body) => self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?),
             EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
                 Enveloped::of(&entry, envelope, decision)
             })),
@@ -193,22 +193,23 @@ impl Shared {
         position: LogPosition,
         bytes: u64,
         checkpoint: CheckpointReader<Bytes>,
-    ) -> Begun {
+    ) -> Result<Begun, format::Error> {
+        let runs = CheckpointRuns::new(&checkpoint)?;
         let mut inner = self.lock();
         let is_applied = inner.applies(position.offset, checkpoint.head());
         inner.push(TailEntry { position, bytes, kind: EntryKind::Other });
         if !is_applied {
-            return Begun::Done(CheckpointResult::Skipped.encode());
+            return Ok(Begun::Done(CheckpointResult::Skipped.encode()));
         }
         let erasures = &inner.summary.erasures;
         let first = inner.tail.next_command().filter(|entry| entry.position.offset.0 <= checkpoint.head().through);
         let command = first.and_then(|entry| Some((entry.position.offset, entry.command()?)));
-        let erasing = command.map(|(offset, command)| Erasing::new(offset, Arc::clone(command), &erasures.expiry));
+        let erasing = command.map(|(offset, command)| Erasing::new(offset, Arc::clone(command), &inner));
         let restore = inner.summary.restore;
         let step = first.and_then(TailEntry::restore_step);
         let restoring = step.map(|step| Restoring::new(Arc::clone(step), restore.totals));
         let baseline = restoring.as_ref().and_then(Restoring::baseline).unwrap_or_default();
-        Begun::Deferred(Box::new(Merging {
+        Ok(Begun::Deferred(Box::new(Merging {
             shared: Arc::clone(self),
             position,
             generation: inner.generation,
@@ -219,14 +220,16 @@ impl Shared {
             erasing,
             restoring,
             merged: Merged {
-                breakdowns: checkpoint.has_breakdowns().then(BreakdownTotals::default),
+                runs: runs.is_expected().then(NewRuns::default),
+                has_encoded_runs: runs.are_encoded(),
                 // Later steps may bring more minutes of the hours that would expire.
                 limits: checkpoint.limits().filter(|_| !restore.phase.is_restoring()),
                 ..Merged::default()
             },
             checkpoint,
+            runs,
             counts: DeltaCounts::default(),
-        }))
+        })))
     }
 
     /// The last step of a checkpoint: puts its merged rows in place and moves `consumed`, under both locks.
@@ -262,8 +265,17 @@ impl Shared {
             if let Some(restoring) = merged.restoring {
                 restoring.finish(&mut inner);
             }
-            if let Some(change) = &merged.breakdowns {
-                inner.change_breakdowns(change, merged.limits, &mut recent);
+            if let Some(runs) = merged.runs {
+                let Inner { summary, segments, .. } = &mut *inner;
+                // The minutes that are stored so far may differ between replicas, but the log's clock does not.
+                let compared_from = summary.breakdowns.as_ref().map_or(Hour(0), |_| Hour(summary.running_hour().0 + 1));
+                let totals = summary.breakdowns.get_or_insert_default();
+                if merged.has_encoded_runs {
+                    totals.begin_comparing(compared_from);
+                }
+                runs.add_to(segments, totals);
+                merged.limits.inspect(|limits| totals.expire(limits.first_hour));
+                segments.expire_minutes(totals.minutes_from);
             }
             inner.quarantine(checkpoint, &mut recent);
             inner.recent_dirty = recent.dirty();
@@ -302,9 +314,6 @@ impl Shared {
 /// Deltas and cells in one step.
 const STEP_DELTAS: usize = 256;
 
-/// What a checkpoint adds to an hour of an app.
-type Delta = (Hour, Rollup, Vec<Cell>);
-
 /// The merging of a checkpoint, in steps. Entries of events are applied in between, but no other checkpoint, and no snapshot is
 /// installed. The state does not change before the last step.
 struct Merging {
@@ -322,6 +331,7 @@ struct Merging {
     /// The minutes of earlier hours had expired before this checkpoint.
     minutes_from: Hour,
     checkpoint: CheckpointReader<Bytes>,
+    runs: CheckpointRuns,
     /// How many events the deltas count so far.
     counts: DeltaCounts,
     /// The merged rows so far.
@@ -330,7 +340,7 @@ struct Merging {
 
 impl DeferredWork for Merging {
     fn remaining(&self) -> usize {
-        self.checkpoint.remaining()
+        self.checkpoint.remaining() + self.runs.remaining()
     }
 
     /// Waits for the flush of earlier checkpoints, unless that fails: the log takes nothing more then, and a leader that
@@ -354,7 +364,8 @@ impl DeferredWork for Merging {
 impl Merging {
     fn try_step(&mut self) -> Result<Option<Bytes>, Error> {
         if let Some(erasing) = &mut self.erasing {
-            if erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader())? {
+            let read = erasing.step(&PartitionState { shared: Arc::clone(&self.shared) }.reader());
+            if read.inspect_err(|error| self.shared.report(self.generation, error))? {
                 return Ok(None);
             }
             if let Some(tombstone) = erasing.tombstone() {
@@ -370,73 +381,70 @@ impl Merging {
             }
             self.merged.restoring = self.restoring.take();
         }
-        let mut apps: Vec<(AppId, Vec<Delta>)> = Vec::new();
+        let mut apps: Vec<(AppId, Vec<(Hour, Rollup)>)> = Vec::new();
         let mut read = 0;
         while read < STEP_DELTAS {
-            let (app, hour, delta, cells) = match self.checkpoint.next_with_cells() {
+            let (app, hour, mut delta, cells) = match self.checkpoint.next_with_cells() {
                 Ok(Some(next)) => next,
                 Ok(None) => break,
                 Err(error) => return Ok(Some(self.shared.unreadable(self.position, &error))),
             };
             read += 1 + cells.len();
             self.counts.add(app, hour, &delta);
+            self.runs.add_cells(app, hour, &mut delta, cells);
             match apps.last_mut() {
-                Some((last, deltas)) if last == app => deltas.push((hour, delta, cells)),
-                _ => apps.push((app.clone(), vec![(hour, delta, cells)])),
+                Some((last, deltas)) if last == app => deltas.push((hour, delta)),
+                _ => apps.push((app.clone(), vec![(hour, delta)])),
             }
         }
         for (app, deltas) in apps {
             self.merge_app(&app, deltas).inspect_err(|error| self.shared.report(self.generation, error))?;
         }
-        if read < STEP_DELTAS { self.finish().map(Some) } else { Ok(None) }
+        if read >= STEP_DELTAS {
+            return Ok(None);
+        }
+        if let Some(new) = &mut self.merged.runs {
+            let expiry = Some(&self.expiry).filter(|_| self.merged.expired_events > 0);
+            match self.runs.check_some(&self.shared, self.minutes_from, expiry, new) {
+                Ok(true) => return Ok(None),
+                Ok(false) => {}
+                Err(error) => return Ok(Some(self.shared.unreadable(self.position, &error))),
+            }
+        }
+        self.finish().map(Some)
     }
 
-    fn merge_app(&mut self, app: &AppId, mut deltas: Vec<Delta>) -> Result<(), Error> {
+    /// Merges the deltas of an app's hours with their rows. Holds the lock of `recent` only to look the rows up.
+    fn merge_app(&mut self, app: &AppId, mut deltas: Vec<(Hour, Rollup)>) -> Result<(), Error> {
         // They were on their way when their hours expired.
         let horizon = self.expiry.horizon(app.as_str().as_bytes());
-        let expired = deltas.drain(..deltas.partition_point(|(hour, ..)| *hour < horizon));
-        self.merged.expired_events += expired.map(|(_, delta, _)| delta.events()).sum::<u64>();
-        let all = cells::split(app, deltas.into_iter(), self.minutes_from, &self.shared.sketch);
-        let mut new_hours = BTreeSet::new();
-        all.into_iter().try_for_each(|deltas| self.merge_series(deltas, &mut new_hours))
-    }
-
-    /// Merges the deltas of a series with their rows. Holds the lock of `recent` only to look the rows up.
-    ///
-    /// `new_hours`: the hours that the app did not have. Its own series notes them, and saves the others a lookup in the store.
-    fn merge_series(&mut self, (series, deltas): SeriesDeltas, new_hours: &mut BTreeSet<Hour>) -> Result<(), Error> {
+        let expired = deltas.drain(..deltas.partition_point(|(hour, _)| *hour < horizon));
+        self.merged.expired_events += expired.map(|(_, delta)| delta.events()).sum::<u64>();
+        if deltas.is_empty() {
+            return Ok(());
+        }
+        let series = Series::of_app(app);
         let in_memory: Vec<Option<RecentRow>> = {
             let recent = self.shared.lock_recent();
             let find = recent.of_series(&series);
-            deltas.iter().map(|(window, _)| find(*window).cloned()).collect()
+            deltas.iter().map(|(hour, _)| find(*hour).cloned()).collect()
         };
         // The store is read after memory: a row leaves memory only when the store has it.
         let missing = deltas.iter().zip(&in_memory).filter(|(_, row)| row.is_none());
-        let missing: Vec<Hour> = missing
-            .map(|((window, _), _)| *window)
-            .filter(|window| !new_hours.contains(&series.hour_of(*window)))
-            .collect();
+        let missing: Vec<Hour> = missing.map(|((hour, _), _)| *hour).collect();
         let mut stored = self.shared.blocks(self.generation).find(&series, &missing)?.into_iter().peekable();
-        let (mut suffix, mut rows, bucket) =
-            (series.suffix(Hour(0)), Vec::with_capacity(deltas.len()), series.bucket());
-        for ((window, delta), old) in deltas.into_iter().zip(in_memory) {
-            keys::set_hour(&mut suffix, window);
-            let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == window)?.1)));
-            let old = old.filter(|old| !self.tombstones.hide(&series, window, old.stored()));
+        let (mut suffix, mut rows) = (series.suffix(Hour(0)), Vec::with_capacity(deltas.len()));
+        for ((hour, delta), old) in deltas.into_iter().zip(in_memory) {
+            keys::set_hour(&mut suffix, hour);
+            let old = old.or_else(|| Some(RecentRow::new(&suffix, stored.next_if(|(found, _)| *found == hour)?.1)));
+            let old = old.filter(|old| !self.tombstones.hide(&series, hour, old.stored()));
             let row = match &old {
                 Some(old) => old.with(&suffix, delta, &self.shared.sketch),
                 None => RecentRow::new(&suffix, StoredRollup { revision: self.revision_floor + 1, rollup: delta }),
             };
-            if let Some(bucket) = bucket {
-                let totals = self.merged.breakdowns.as_mut().expect("only a checkpoint with breakdowns has cells");
-                old.inspect(|old| totals.remove(bucket, &old.stored().rollup, old.hash()));
-                totals.add(bucket, &row.stored().rollup, row.hash());
-            } else {
-                self.merged.new_rows += u64::from(old.is_none());
-                new_hours.extend(old.is_none().then_some(window));
-                self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
-            }
-            rows.push((window, row));
+            self.merged.new_rows += u64::from(old.is_none());
+            self.merged.digest ^= old.map_or(0, |old| old.hash()) ^ row.hash();
+            rows.push((hour, row));
         }
         match self.merged.series.last_mut() {
             Some((last, earlier)) if *last == series => earlier.append(&mut rows),
@@ -464,8 +472,10 @@ struct Merged {
     digest: u64,
     /// How many of these hours are new.
     new_rows: u64,
-    /// The change of the other series' totals, if the checkpoint has breakdowns.
-    breakdowns: Option<BreakdownTotals>,
+    /// The routes and minutes, if the checkpoint's version has any.
+    runs: Option<NewRuns>,
+    /// Whether they came as runs, which proves that no older replica is left.
+    has_encoded_runs: bool,
     /// Which minutes are kept after the checkpoint.
     limits: Option<MinuteLimits>,
     /// Events that got no row.
@@ -494,16 +504,6 @@ impl Inner {
             && consumed.is_none_or(|consumed| checkpoint.through > consumed)
             && checkpoint.through < offset.0
             && self.summary.checkpoint < Some(offset.0)
-    }
-
-    /// Counts a checkpoint's rollups by route and minute, and expires the minutes that are beyond its limits then.
-    fn change_breakdowns(&mut self, change: &BreakdownTotals, limits: Option<MinuteLimits>, recent: &mut Recent) {
-        let totals = self.summary.breakdowns.get_or_insert_default();
-        totals.apply(change);
-        if limits.is_some_and(|limits| totals.expire(limits)) {
-            recent.expire_minutes(totals.minutes_from);
-            self.epoch += 1;
-        }
     }
 
     /// Adds the rows of entries that the checkpoint sets aside.

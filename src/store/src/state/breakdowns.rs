@@ -1,34 +1,33 @@
 //! What a partition's state knows about its rollups by route and by minute, and the expiry of minutes. Pure.
 //!
-//! The minutes of each hour have totals of their own. Expiring an hour therefore only removes its totals: no row has to be read to take it
-//! out of the digest.
+//! The minutes of each hour have a checksum of their own, so nothing has to be read to take an expired hour out of the digest.
 
-use crate::rows::series::Bucket;
-use hourmark_model::domain::{Hour, OutcomeKind, Rollup, Values};
+use hourmark_model::domain::Hour;
 use hourmark_model::format::MinuteLimits;
+use hourmark_model::segment::{Bucket, Checksum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The disk budget leaves the minutes of this many hours, the newest ones. Otherwise one busy app could blind the alerts of all others.
 const HOURS_BEYOND_BUDGET: usize = 2;
 
-/// The totals of a partition's breakdowns, or a change of them.
+/// The checksums of a partition's routes and minutes, or a change of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BreakdownTotals {
-    routes: Totals,
-    minutes: BTreeMap<Hour, Totals>,
-    /// The minutes of earlier hours have expired. Their rows are ignored until they are removed. It never goes back.
+    routes: Checksum,
+    minutes: BTreeMap<Hour, Checksum>,
+    /// The minutes of earlier hours have expired. It never goes back.
     pub minutes_from: Hour,
+    /// Replicas do not compare the minutes of earlier hours. `None` before the first checkpoint with runs.
+    ///
+    /// Below feature level 8, older replicas expire minutes by an estimate of their own, so they can lack hours that newer ones have.
+    compared_from: Option<Hour>,
 }
 
-/// In a change, the numbers wrap around to subtract.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Totals {
-    rollups: u64,
-    bytes: u64,
-    /// XOR of the hashes of the rollups.
-    digest: u64,
-}
+/// The totals in versions 4 and 5 of a partition's state: rollups, bytes and digest of the routes and of each hour's minutes, and
+/// `minutes_from`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RowTotals([u64; 3], BTreeMap<Hour, [u64; 3]>, Hour);
 
 /// The minutes that a replica has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -37,39 +36,40 @@ pub struct StoredMinutes {
     pub first: Option<Hour>,
     /// The number of hours that have any.
     pub hours: usize,
-    /// An estimate of the bytes that they take on disk.
+    /// The bytes that they take on disk, or in memory until the next flush.
     pub bytes: u64,
 }
 
 impl BreakdownTotals {
-    /// Counts a rollup with this hash.
-    pub fn add(&mut self, bucket: Bucket, rollup: &Rollup, hash: u64) {
-        self.of(bucket).apply(Totals { rollups: 1, bytes: disk_bytes(rollup), digest: hash });
+    /// Counts cells.
+    pub fn add(&mut self, bucket: Bucket, checksum: Checksum) {
+        *self.of(bucket) += checksum;
     }
 
     /// Reverts [`BreakdownTotals::add`].
-    pub fn remove(&mut self, bucket: Bucket, rollup: &Rollup, hash: u64) {
-        self.of(bucket).apply(Totals { rollups: u64::MAX, bytes: disk_bytes(rollup).wrapping_neg(), digest: hash });
+    pub fn remove(&mut self, bucket: Bucket, checksum: Checksum) {
+        *self.of(bucket) -= checksum;
     }
 
     /// Applies a change.
     pub fn apply(&mut self, change: &BreakdownTotals) {
-        self.routes.apply(change.routes);
-        change.minutes.iter().for_each(|(hour, totals)| self.of(Bucket::Minutes(*hour)).apply(*totals));
-        self.minutes.retain(|_, totals| *totals != Totals::default());
+        self.routes += change.routes;
+        change.minutes.iter().for_each(|(hour, checksum)| self.add(Bucket::Minutes(*hour), *checksum));
+        self.minutes.retain(|_, checksum| *checksum != Checksum::default());
     }
 
-    /// Expires the oldest minutes until the limits hold. Returns whether any have expired.
+    /// Notes a checkpoint with runs. If it is the first one, replicas compare the minutes from the hour `first` on.
+    pub fn begin_comparing(&mut self, first: Hour) {
+        self.compared_from.get_or_insert(first);
+    }
+
+    /// Expires the minutes of the hours before `first`.
     ///
     /// `minutes_from` only passes hours that had minutes. So a leader whose clock is far ahead costs the minutes so far, not future ones.
-    pub fn expire(&mut self, limits: MinuteLimits) -> bool {
-        let before = self.minutes_from;
-        while self.stored_minutes().exceed(limits)
-            && let Some((oldest, _)) = self.minutes.pop_first()
-        {
-            self.minutes_from = Hour(oldest.0.saturating_add(1));
+    pub fn expire(&mut self, first: Hour) {
+        if let Some((last, _)) = self.minutes.range(..first).next_back() {
+            self.expire_before(Hour(last.0 + 1));
         }
-        self.minutes_from != before
     }
 
     /// Expires the minutes of the hours before `first`, whether there are any or not.
@@ -78,31 +78,57 @@ impl BreakdownTotals {
         self.minutes_from = self.minutes_from.max(first);
     }
 
-    /// Returns the buckets that may have rollups of this hour.
-    pub fn buckets(&self, hour: Hour) -> impl Iterator<Item = Bucket> + use<> {
-        let day = (self.routes.rollups > 0).then_some(Bucket::Day(hour.day()));
-        day.into_iter().chain(self.minutes.contains_key(&hour).then_some(Bucket::Minutes(hour)))
+    /// Returns whether it has the same cells.
+    pub fn has_same_cells(&self, other: &BreakdownTotals) -> bool {
+        (self.routes, &self.minutes) == (other.routes, &other.minutes)
     }
 
-    /// Returns the XOR of the hashes of all rollups.
+    /// Returns what all replicas must agree on.
+    pub fn compared(&self) -> BreakdownTotals {
+        let mut compared = self.clone();
+        compared.expire_before(self.compared_from.unwrap_or_default());
+        compared
+    }
+
+    /// Returns the hash of all cells.
     pub fn digest(&self) -> u64 {
-        self.minutes.values().fold(self.routes.digest, |digest, totals| digest ^ totals.digest)
+        self.minutes.values().fold(self.routes.hash, |digest, checksum| digest.wrapping_add(checksum.hash))
     }
 
-    /// Returns how many minutes there are.
-    pub fn stored_minutes(&self) -> StoredMinutes {
+    /// Returns how many minutes there are. `bytes_of`: the size of a bucket on this replica.
+    pub fn stored_minutes(&self, bytes_of: impl Fn(Bucket) -> u64) -> StoredMinutes {
         StoredMinutes {
             first: self.minutes.keys().next().copied(),
             hours: self.minutes.len(),
-            bytes: self.minutes.values().map(|totals| totals.bytes).sum(),
+            bytes: self.minutes.keys().map(|hour| bytes_of(Bucket::Minutes(*hour))).sum(),
         }
     }
 
-    fn of(&mut self, bucket: Bucket) -> &mut Totals {
+    /// Returns the first hour whose minutes can stay within `bytes_max`.
+    pub fn first_hour_within(&self, bytes_max: u64, bytes_of: impl Fn(Bucket) -> u64) -> Hour {
+        let mut bytes = 0u64;
+        let mut newest_first = self.minutes.keys().rev().enumerate();
+        let exceeding = newest_first.find(|(newer, hour)| {
+            bytes += bytes_of(Bucket::Minutes(**hour));
+            bytes > bytes_max && *newer >= HOURS_BEYOND_BUDGET
+        });
+        exceeding.map_or(Hour(0), |(_, hour)| Hour(hour.0 + 1))
+    }
+
+    fn of(&mut self, bucket: Bucket) -> &mut Checksum {
         match bucket {
             Bucket::Day(_) => &mut self.routes,
             Bucket::Minutes(hour) => self.minutes.entry(hour).or_default(),
         }
+    }
+}
+
+impl RowTotals {
+    /// Returns totals that have no cells yet, and the XOR of the hashes of the rows that have to be converted.
+    pub fn split(self) -> (BreakdownTotals, u64) {
+        let RowTotals([.., routes], minutes, minutes_from) = self;
+        let digest = minutes.values().fold(routes, |digest, [.., hour]| digest ^ hour);
+        (BreakdownTotals { minutes_from, ..BreakdownTotals::default() }, digest)
     }
 }
 
@@ -112,24 +138,4 @@ impl StoredMinutes {
         self.first.is_some_and(|first| first < limits.first_hour)
             || (self.hours > HOURS_BEYOND_BUDGET && self.bytes > limits.bytes_max)
     }
-}
-
-impl Totals {
-    fn apply(&mut self, change: Totals) {
-        self.rollups = self.rollups.wrapping_add(change.rollups);
-        self.bytes = self.bytes.wrapping_add(change.bytes);
-        self.digest ^= change.digest;
-    }
-}
-
-/// Estimates the bytes that a rollup takes on disk. Replicas compare the sums, so the formula is part of the format.
-fn disk_bytes(rollup: &Rollup) -> u64 {
-    /// sled's files are about this many times as large as their rows.
-    const FILE_FACTOR: usize = 3;
-    let values = |rollup: &Rollup| match rollup.values() {
-        Values::Exact(values) => 3 * values.len(),
-        Values::Sketch(sketch) => 16 + sketch.width(),
-    };
-    let failures = rollup.part(OutcomeKind::Error).filter(|part| part.count() < rollup.count()).map_or(0, values);
-    (FILE_FACTOR * (8 + values(rollup) + failures + 2 * rollup.statuses().len())) as u64
 }

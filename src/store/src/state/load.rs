@@ -8,12 +8,16 @@ use crate::dedup::{Identities, Limits};
 use crate::delete::tombstones::{Tombstone, Tombstones};
 use crate::error::{Error, damaged};
 use crate::rows::keys::{Generation, RowKind};
-use crate::rows::{Row, RowStore, keys, prefix_end};
+use crate::rows::paging::for_each;
+use crate::rows::{RowStore, keys, prefix_end};
+use crate::segments::file::Files;
+use crate::segments::list::SegmentList;
+use crate::segments::{convert, publish};
 use cluster_base::PartitionId;
+use cluster_base::environment::{Environment, is_exhausted};
+use hourmark_model::domain::SketchConfig;
 use hourmark_model::format::codec;
-
-/// Rows that are read at a time.
-const PAGE_ROWS: usize = 1024;
+use std::collections::BTreeSet;
 
 /// Version 2 has the same fields as 1, and says that the rows may be blocks of several hours. A build that knows no blocks reads
 /// this row first, and so leaves the store alone instead of taking it for damaged.
@@ -29,7 +33,7 @@ pub struct Loaded {
     pub identities: Identities,
     /// What hides erased rollups.
     pub tombstones: Tombstones,
-    /// The state's row has an older layout, so the state has to be flushed again.
+    /// The state has to be flushed again, for example because its row has an older layout.
     pub is_outdated: bool,
 }
 
@@ -96,6 +100,35 @@ pub fn partition(id: PartitionId, rows: &dyn RowStore, limits: Limits) -> Result
     Ok(Loaded { generation, summary, identities, tombstones, is_outdated: !has_digest })
 }
 
+/// Opens the segments of a state, after converting its routes and minutes if they are still rows. Removes the files that it does not list.
+pub fn segments(
+    id: PartitionId,
+    rows: &dyn RowStore,
+    environment: &Environment,
+    loaded: &mut Loaded,
+    sketch: &SketchConfig,
+) -> Result<(Files, SegmentList), Error> {
+    let (files, mut others) = Files::open(&environment.disk, id)?;
+    let mut buckets = publish::load(rows, (id, loaded.generation), &files, &loaded.tombstones)?;
+    let listed: BTreeSet<u64> = buckets.values().flatten().filter_map(|listed| listed.segment.number()).collect();
+    others.retain(|number| !listed.contains(number));
+    // An empty state may replace a damaged one, whose files are kept until something new is durable.
+    if !others.is_empty() && loaded.summary.consumed.is_some() {
+        // Otherwise a power cut could bring back an earlier list.
+        match rows.flush() {
+            Ok(()) => others.drain(..).try_for_each(|number| files.remove(number)).and_then(|()| files.sync())?,
+            Err(error) if is_exhausted(&error) => loaded.is_outdated = true,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    if loaded.summary.unconverted.is_some() {
+        buckets =
+            convert::convert(rows, (id, loaded.generation), (&mut loaded.summary, &loaded.tombstones), &files, sketch)?;
+    }
+    let others = others.into_iter().map(|number| files.unlisted(number)).collect();
+    Ok((files, SegmentList::new(buckets, others)))
+}
+
 /// The digest of all rollups and quarantined entries, computed from their rows.
 fn rows_digest(id: PartitionId, generation: Generation, rows: &dyn RowStore) -> Result<u64, Error> {
     let (blocks, mut digest) = (Blocks { rows, partition: id, generation }, 0);
@@ -140,29 +173,6 @@ fn chunk<T: Slot>(windows: &mut SequenceWindows<T>, suffix: &[u8], value: &[u8])
         Ok(())
     } else {
         Err("it does not match its deduplication window".to_owned())
-    }
-}
-
-/// Calls `work` for all rows with `from <= key < to`, in order.
-pub fn for_each(
-    rows: &dyn RowStore,
-    from: &[u8],
-    to: &[u8],
-    mut work: impl FnMut(Row) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let mut from = from.to_vec();
-    loop {
-        let page = rows.scan(&from, to, PAGE_ROWS)?;
-        let is_last = page.len() < PAGE_ROWS;
-        if let Some((key, _)) = page.last() {
-            from = [key, &[0][..]].concat();
-        }
-        for row in page {
-            work(row)?;
-        }
-        if is_last {
-            return Ok(());
-        }
     }
 }
 

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Invariants:
-//! - `summary`, `identities_at_consumed`, and the rollups (the rows of `generation`, replaced by those in `recent`) are all as of
-//!   `consumed`.
+//! - `summary`, `identities_at_consumed`, the hours of apps (the rows of `generation`, replaced by those in `recent`) and `segments` are
+//!   all as of `consumed`.
 //! - `identities_at_applied` is `identities_at_consumed` after the entries of the tail, which has all from `consumed` to `applied`.
 //! - A flush is one batch, as of one `consumed`.
 //! - Only [`crate::state::apply`] and [`crate::snapshot::install`] change the state, and the log calls them one at a time. Flushs, snapshots
@@ -22,7 +22,7 @@
 
 pub mod apply;
 pub mod breakdowns;
-pub mod cells;
+pub mod checkpoint_runs;
 pub mod freshness;
 pub mod load;
 pub mod quarantine;
@@ -40,13 +40,15 @@ use crate::delete::tombstones::Tombstones;
 use crate::rows::damage::Damage;
 use crate::rows::keys::Generation;
 use crate::rows::{damage, keys};
+use crate::segments::file::Files;
+use crate::segments::list::SegmentList;
 use crate::snapshot::overlay::Overlay;
-use breakdowns::{BreakdownTotals, StoredMinutes};
+use breakdowns::StoredMinutes;
 use cluster_base::environment::{Environment, lock};
 use cluster_base::{Durable, LogPosition, Offset, PartitionId};
 use freshness::Freshness;
 use hourmark_model::domain::{Acceptance, AppId, Erased, Expiry, Hour, Rollup, SketchConfig};
-use hourmark_model::format::{Checkpoint, Consumed, SourceId, Tally, TopicOffsets};
+use hourmark_model::format::{Checkpoint, Consumed, MinuteLimits, SourceId, Tally, TopicOffsets};
 use recent::{Amount, Recent};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -56,6 +58,9 @@ use summary::{Digest, StateSummary};
 use tail::{EntryKind, Tail};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+/// The bytes of runs count this many times towards a partition's share of memory. A read has to go through each run, and a flush is cheap.
+const RUN_WEIGHT: usize = 3;
 
 /// A partition's state machine on this node. Cheap to clone.
 #[derive(Clone)]
@@ -67,6 +72,7 @@ pub struct PartitionState {
 pub(crate) struct Shared {
     pub id: PartitionId,
     pub rows: Arc<dyn RowStore>,
+    pub files: Files,
     pub environment: Environment,
     pub sketch: SketchConfig,
     /// The generation that was found damaged, and is being replaced by a new one. Zero if its number is unknown.
@@ -79,6 +85,8 @@ pub(crate) struct Shared {
     /// Locked by flushes, installations of snapshots, joining of blocks and removals of old rows, so that only one of them
     /// changes the rows at a time.
     pub writing: Arc<tokio::sync::Mutex<()>>,
+    /// Locked while segments are merged.
+    pub compacting: tokio::sync::Mutex<()>,
     pub consumed: watch::Sender<Consumed>,
     pub durable: watch::Sender<Option<LogPosition>>,
 }
@@ -123,6 +131,8 @@ pub(crate) struct Inner {
     pub tail: Tail,
     /// They hide rows of the store, as of `consumed`.
     pub tombstones: Tombstones,
+    /// The routes and minutes, as of `consumed`.
+    pub segments: SegmentList,
     /// How often an erasure has changed a quarantined entry, which ends the snapshots that are being read.
     pub quarantine_changes: usize,
     /// [`Recent::dirty`], to be read without its lock.
@@ -133,11 +143,7 @@ pub(crate) struct Inner {
     pub has_failed_write: bool,
     /// The position of the last flush or installation.
     pub durable: Durable,
-    /// The minutes of earlier hours had expired at that position, so their rows may be removed.
-    pub durable_minutes_from: Hour,
-    /// The minutes of earlier hours have been removed from the row store.
-    pub swept_minutes_from: Hour,
-    /// Incremented by every erasure, expiry of minutes, installation and capture for a flush. Compared before and after reading the store: if it
+    /// Incremented by every erasure, installation and capture for a flush. Compared before and after reading the store: if it
     /// has changed, the rows may be newer than what was read from memory, and both are read again.
     pub epoch: u64,
     /// The overlays of snapshots that are being sent.
@@ -221,20 +227,21 @@ impl PartitionState {
         } else {
             load::partition(id, &*rows, limits)
         };
-        let loaded = loaded.inspect_err(|error| damage.report(error))?;
+        let mut loaded = loaded.inspect_err(|error| damage.report(error))?;
+        let segments = load::segments(id, &*rows, &environment, &mut loaded, &sketch);
+        let (files, segments) = segments.inspect_err(|error| damage.report(error))?;
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
         // All that the rows say of their age.
         let age = environment.clock.since_epoch().saturating_sub(Duration::from_millis(loaded.summary.watermark_ms));
         let inner = Inner {
             generation: loaded.generation,
-            durable_minutes_from: loaded.summary.minutes_from(),
-            swept_minutes_from: Hour(0),
             identities_at_applied: loaded.identities.untracked(),
             identities_at_consumed: loaded.identities,
             summary: loaded.summary,
             tail: Tail::default(),
             tombstones: loaded.tombstones,
+            segments,
             quarantine_changes: 0,
             recent_dirty: Amount::default(),
             share: None,
@@ -253,6 +260,7 @@ impl PartitionState {
         let shared = Shared {
             id,
             rows,
+            files,
             environment,
             sketch,
             damaged_generation,
@@ -260,6 +268,7 @@ impl PartitionState {
             inner: Mutex::new(inner),
             long_holds: AtomicUsize::new(0),
             writing: Arc::default(),
+            compacting: tokio::sync::Mutex::default(),
             consumed: watch::channel(consumed).0,
             durable: watch::channel(durable_position).0,
         };
@@ -351,7 +360,21 @@ impl PartitionState {
 
     /// Returns how many minutes this replica has.
     pub fn minutes(&self) -> StoredMinutes {
-        self.shared.lock().summary.breakdowns.as_ref().map(BreakdownTotals::stored_minutes).unwrap_or_default()
+        let inner = self.shared.lock();
+        let totals = inner.summary.breakdowns.as_ref();
+        totals.map(|totals| totals.stored_minutes(|bucket| inner.segments.bytes(bucket))).unwrap_or_default()
+    }
+
+    /// Returns limits whose first hour alone keeps this replica's minutes within `limits`. Not part of the stable interface.
+    ///
+    /// The size of segments differs between replicas, so the leader decides by its own, and its checkpoint tells the others.
+    #[doc(hidden)]
+    pub fn minutes_within(&self, limits: MinuteLimits) -> MinuteLimits {
+        let inner = self.shared.lock();
+        let totals = inner.summary.breakdowns.as_ref();
+        let first =
+            totals.map(|totals| totals.first_hour_within(limits.bytes_max, |bucket| inner.segments.bytes(bucket)));
+        MinuteLimits { first_hour: limits.first_hour.max(first.unwrap_or_default()), bytes_max: u64::MAX }
     }
 
     /// What the command at `offset` has found; `None` before `consumed` has passed it, and after some hundred further ones.
@@ -466,9 +489,14 @@ impl Inner {
             + self.identities_at_consumed.edges.dirty()
     }
 
+    /// The rollups that wait for a flush.
+    pub fn dirty(&self) -> Amount {
+        Amount { bytes: self.recent_dirty.bytes + RUN_WEIGHT * self.segments.run_bytes(), ..self.recent_dirty }
+    }
+
     /// The share of memory for changed rows, if it is used up.
     pub fn used_up_share(&self) -> Option<&Share> {
-        self.share.as_ref().filter(|share| self.recent_dirty.reaches(share.amount))
+        self.share.as_ref().filter(|share| self.dirty().reaches(share.amount))
     }
 
     /// Checks that a checkpoint accounts for every event of its stretch. `deltas`: what its deltas count. The error says what is

@@ -6,7 +6,7 @@ use crate::rows::keys;
 use crate::rows::series::Series;
 use hourmark_model::domain::{Hour, Selection};
 use hourmark_model::format::{AppHours, Quarantined};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
 /// Rows in each of the two halves of the read cache: together some 2 MB for each partition, with sketches of 300 bins.
@@ -138,16 +138,6 @@ impl Recent {
         self.series.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).map(|(series, _)| series)
     }
 
-    /// Returns the series of each app that has rollups by route or minute here, with the hours that contain them.
-    pub fn hours_with_breakdowns(&self) -> BTreeMap<Series, BTreeSet<Hour>> {
-        let mut apps: BTreeMap<Series, BTreeSet<Hour>> = BTreeMap::new();
-        for (series, rows) in self.series.iter().filter(|(series, _)| series.bucket().is_some()) {
-            let hours = apps.entry(Series::of_app(&series.app())).or_default();
-            hours.extend(rows.iter().map(|kept| series.hour_of(kept.hour)));
-        }
-        apps
-    }
-
     /// The apps from a name on, in order, with their first and last hours here.
     pub fn apps(&self, from: Bound<&str>) -> impl Iterator<Item = AppHours> {
         self.series(&keys::first_app(from), &keys::APPS_END).map(|series| {
@@ -182,17 +172,8 @@ impl Recent {
 
     /// Forgets the selected rows. Those that are being written still reach the store, where a tombstone hides them.
     pub fn erase(&mut self, selection: &Selection) {
-        self.remove(|series, window| selection.contains(series.app_name(), series.hour_of(window)));
-    }
-
-    /// Forgets the minutes of the hours before `first`.
-    pub fn expire_minutes(&mut self, first: Hour) {
-        self.remove(|series, _| series.has_minutes_before(first));
-    }
-
-    fn remove(&mut self, goes: impl Fn(&Series, Hour) -> bool) {
         self.series.retain(|series, rows| {
-            let erased = rows.extract_if(.., |kept| goes(series, kept.hour));
+            let erased = rows.extract_if(.., |kept| selection.contains(series.app_name(), kept.hour));
             erased.filter(|kept| kept.is_dirty).for_each(|kept| self.dirty.subtract(&kept.row));
             !rows.is_empty()
         });

@@ -3,17 +3,18 @@
 //! A step comes from a file. A record that the partition cannot hold is skipped and not counted, so that the restore misses the backup's
 //! totals and never finishes.
 
-use super::breakdowns::BreakdownTotals;
 use super::recent::Recent;
 use super::recent_row::RecentRow;
 use super::{Inner, PartitionState, Shared};
 use crate::error::Error;
 use crate::rows::keys::Generation;
-use crate::rows::series::{Bucket, Series};
+use crate::rows::series::Series;
+use crate::segments::runs::{self, NewRuns};
 use hourmark_model::domain::{EventTime, Hour};
 use hourmark_model::format::{
     Baseline, Period, Record, RecordTotals, RestoreAction, RestorePhase, RestoreStep, RollupsRecord, StoredRollup,
 };
+use hourmark_model::segment::{self, Bucket, Entries, Merger, SeriesKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -36,8 +37,10 @@ pub struct Restoring {
     hours: u64,
     /// The change of their digest, to XOR with it.
     digest: u64,
-    /// The change of the other series' totals, if the step has any.
-    breakdowns: Option<BreakdownTotals>,
+    /// The routes and minutes so far.
+    entries: BTreeMap<Bucket, Entries>,
+    /// The same once all records are read, if there are any.
+    runs: Option<NewRuns>,
 }
 
 impl PartitionState {
@@ -66,7 +69,8 @@ impl PartitionState {
 impl Restoring {
     /// Begins a step. `totals`: what the earlier ones have added.
     pub fn new(step: Arc<RestoreStep>, totals: RecordTotals) -> Restoring {
-        Restoring { step, records_read: 0, rows: BTreeMap::new(), totals, hours: 0, digest: 0, breakdowns: None }
+        let (records_read, rows, hours, digest, entries, runs) = Default::default();
+        Restoring { step, records_read, rows, totals, hours, digest, entries, runs }
     }
 
     /// Returns the baseline, if the step finishes the restore.
@@ -84,16 +88,17 @@ impl Restoring {
     /// Reads some of the records. Returns whether any are left. Blocks.
     pub(crate) fn read_some(&mut self, shared: &Shared, generation: Generation) -> Result<bool, Error> {
         let step = Arc::clone(&self.step);
-        if matches!(step.action, RestoreAction::Finish { .. }) {
-            self.reload_app_hours(shared, generation)?;
-        }
         let RestoreAction::Add { records, .. } = &step.action else { return Ok(false) };
-        let mut read = 0;
+        let (mut merger, mut read) = (Merger::new(&shared.sketch), 0);
         while read < ROLLUPS_AT_A_TIME {
-            let Some(record) = records.get(self.records_read) else { return Ok(false) };
+            let Some(record) = records.get(self.records_read) else { return self.make_runs(shared).map(|()| false) };
             self.records_read += 1;
             if let Record::Rollups(record) = record {
-                let rollups = self.read_record(record, shared, generation)?;
+                let rollups = match record.period {
+                    Period::Hours(_) => self.read_hours(record, shared, generation)?,
+                    Period::RouteHours(day) => self.read_series(record, Bucket::Day(day), &mut merger).unwrap_or(0),
+                    Period::Minutes(hour) => self.read_series(record, Bucket::Minutes(hour), &mut merger).unwrap_or(0),
+                };
                 if rollups == 0 {
                     tracing::error!(
                         partition = %shared.id, app = %record.app, period = ?record.period,
@@ -106,44 +111,49 @@ impl Restoring {
         Ok(true)
     }
 
-    /// Marks the hours of apps as changed whose routes or minutes are in memory, so that they stay there together.
+    /// Adds all cells of a record with routes or minutes, and returns their number; `None` if it is invalid.
     ///
-    /// Scans find routes and minutes in memory only through those hours, which a restore may have flushed before the others arrived.
-    fn reload_app_hours(&mut self, shared: &Shared, generation: Generation) -> Result<(), Error> {
-        let apps = shared.lock_recent().hours_with_breakdowns();
-        for (series, hours) in apps {
-            let mut rows: BTreeMap<Hour, RecentRow> = {
-                let recent = shared.lock_recent();
-                let find = recent.of_series(&series);
-                hours.iter().filter_map(|hour| Some((*hour, find(*hour)?.clone()))).collect()
-            };
-            // The store is read after memory: a row leaves memory only when the store has it.
-            let missing: Vec<Hour> = hours.into_iter().filter(|hour| !rows.contains_key(hour)).collect();
-            for (hour, stored) in shared.blocks(generation).find(&series, &missing)? {
-                rows.insert(hour, RecentRow::new(&series.suffix(hour), stored));
+    /// A repeated record is added again, and makes the restore exceed the backup's totals.
+    fn read_series(&mut self, record: &RollupsRecord, bucket: Bucket, merger: &mut Merger) -> Option<u64> {
+        let added = segment::record_totals(record).ok().filter(|_| bucket.hours().start < EventTime::end().hour())?;
+        let (key, chunk) = match segment::record_chunk(record).ok()? {
+            Some((_, key, chunk)) => (key, chunk),
+            None => {
+                let first = if let Bucket::Day(day) = bucket { day.0 } else { 0 };
+                let rollups = record.decode().ok()?;
+                let windows = rollups.iter().map(|(window, stored)| ((window.0 - first) as usize, &stored.rollup));
+                (SeriesKey::encode(&record.app, record.route.as_ref()), merger.chunk_of(windows)?)
             }
-            // A crafted backup can have routes or minutes without their hours.
-            if !rows.is_empty() {
-                self.rows.insert(series, rows);
+        };
+        Some(SeriesKey(&key))
+            .filter(|key| key.is_valid())
+            .map(|key| self.entries.entry(bucket).or_default().push(key, chunk, 0))?;
+        self.totals += added;
+        Some(added.rollups)
+    }
+
+    fn make_runs(&mut self, shared: &Shared) -> Result<(), Error> {
+        for (bucket, mut entries) in std::mem::take(&mut self.entries) {
+            let pages = runs::merged_pages(&mut entries, &shared.sketch);
+            let added = pages
+                .and_then(|pages| self.runs.get_or_insert_default().add(&shared.files, bucket, pages, &shared.sketch));
+            if let Err(error) = added {
+                // Only sums beyond any real count get here.
+                tracing::error!(partition = %shared.id, ?bucket, %error, "skipped invalid records of a backup; the restore cannot finish");
+                self.totals.rollups = u64::MAX;
             }
         }
         Ok(())
     }
 
-    /// Adds all rollups of a record or none, and returns their number.
-    fn read_record(&mut self, record: &RollupsRecord, shared: &Shared, generation: Generation) -> Result<u64, Error> {
+    /// Adds all rollups of a record with an app's hours or none, and returns their number.
+    fn read_hours(&mut self, record: &RollupsRecord, shared: &Shared, generation: Generation) -> Result<u64, Error> {
         let Ok(rollups) = record.decode() else { return Ok(0) };
-        let series = match record.period {
-            Period::Hours(_) => Series::of_app(&record.app),
-            Period::RouteHours(day) => Bucket::Day(day).series(&record.app, record.route.as_ref()),
-            Period::Minutes(hour) => Bucket::Minutes(hour).series(&record.app, record.route.as_ref()),
-        };
+        let series = Series::of_app(&record.app);
         let added = RecordTotals::of(record.period, &rollups);
         let end = EventTime::end().hour();
         let is_valid = |(window, stored): &(Hour, StoredRollup)| {
-            (1..=COUNTER_MAX).contains(&stored.rollup.count())
-                && stored.revision <= COUNTER_MAX
-                && series.hour_of(*window) < end
+            (1..=COUNTER_MAX).contains(&stored.rollup.count()) && stored.revision <= COUNTER_MAX && *window < end
         };
         let windows: Vec<Hour> = rollups.iter().map(|(window, _)| *window).collect();
         if !rollups.iter().all(is_valid)
@@ -155,12 +165,8 @@ impl Restoring {
         self.totals += added;
         for (window, stored) in rollups {
             let row = RecentRow::new(&series.suffix(window), stored);
-            if let Some(bucket) = series.bucket() {
-                self.breakdowns.get_or_insert_default().add(bucket, &row.stored().rollup, row.hash());
-            } else {
-                self.hours += 1;
-                self.digest ^= row.hash();
-            }
+            self.hours += 1;
+            self.digest ^= row.hash();
             self.rows.entry(series.clone()).or_default().insert(window, row);
         }
         Ok(added.rollups)
@@ -189,24 +195,21 @@ impl Restoring {
         for (series, rows) in std::mem::take(&mut self.rows) {
             recent.put((series, rows.into_iter().collect()));
         }
-        if let Some(baseline) = self.baseline() {
-            recent.expire_minutes(baseline.minutes_from);
-        }
     }
 
     /// Changes the rest of the state, under the same lock of `recent`.
     pub(crate) fn finish(self, inner: &mut Inner) {
-        let summary = &mut inner.summary;
+        let (baseline, summary) = (self.baseline(), &mut inner.summary);
         let events = self.totals.events - summary.restore.totals.events;
         summary.restore.totals = self.totals;
         summary.events += events;
         summary.tally.counted += events;
         summary.rollups += self.hours;
         summary.rows_digest ^= self.digest;
-        if let Some(change) = &self.breakdowns {
-            summary.breakdowns.get_or_insert_default().apply(change);
+        if let Some(runs) = self.runs {
+            runs.add_to(&mut inner.segments, summary.breakdowns.get_or_insert_default());
         }
-        let Some(baseline) = self.baseline() else { return };
+        let Some(baseline) = baseline else { return };
         summary.watermark_ms = summary.watermark_ms.max(baseline.watermark_ms);
         summary.events += baseline.duplicate + baseline.quarantined + baseline.erased;
         summary.tally.duplicate += baseline.duplicate;
@@ -216,7 +219,7 @@ impl Restoring {
         summary.erasures.revision_floor = summary.erasures.revision_floor.max(baseline.revision_floor);
         if baseline.minutes_from > summary.minutes_from() {
             summary.breakdowns.get_or_insert_default().expire_before(baseline.minutes_from);
-            inner.epoch += 1;
+            inner.segments.expire_minutes(baseline.minutes_from);
         }
     }
 }

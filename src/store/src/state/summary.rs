@@ -17,11 +17,12 @@
 //! | digest of the identities | 8 | XOR of the hashes of all that is remembered of producers and edges |
 //!
 //! Version 3 has [`Erasures`] in postcard after these, and is written only once a command was carried out.
-//! Version 4 has [`Erasures`] and [`BreakdownTotals`], and is written once a checkpoint had breakdowns.
-//! Version 5 has [`Erasures`], optional [`BreakdownTotals`] and [`RestoreProgress`], and is written once a restore has begun.
+//! Version 5 has [`Erasures`], optional [`RowTotals`] and [`RestoreProgress`], and is written without totals once a restore has begun.
+//! Version 6 has [`Erasures`], [`BreakdownTotals`] and [`RestoreProgress`], and is written once a checkpoint had routes or minutes.
+//! Version 4 has [`Erasures`] and [`RowTotals`]. A state with these totals has to be [converted](crate::segments::convert).
 //! Version 1 has the same fields, but another hash of rollups in the digest of the rows.
 
-use super::breakdowns::BreakdownTotals;
+use super::breakdowns::{BreakdownTotals, RowTotals};
 use bytes::Bytes;
 use cluster_base::{Durable, LogPosition, NodeId, Offset, Term};
 use hourmark_model::domain::{Erased, EventTime, Expiry, Hour};
@@ -34,8 +35,9 @@ use xxhash_rust::xxh3::xxh3_64;
 const LAYOUT: &str = "partition state";
 const VERSION: u8 = 2;
 const VERSION_WITH_ERASURES: u8 = 3;
-const VERSION_WITH_BREAKDOWNS: u8 = 4;
+const VERSION_WITH_ROW_TOTALS: u8 = 4;
 const VERSION_WITH_RESTORE: u8 = 5;
+const VERSION_WITH_SEGMENTS: u8 = 6;
 /// The version whose digest uses another hash of rollups.
 const VERSION_OTHER_HASH: u8 = 1;
 
@@ -68,6 +70,8 @@ pub struct StateSummary {
     pub erasures: Erasures,
     /// The rollups by route and minute; `None` as long as released versions can read the state.
     pub breakdowns: Option<BreakdownTotals>,
+    /// If its routes and minutes are still rows, the XOR of their hashes. `breakdowns` has no cells then.
+    pub unconverted: Option<u64>,
     /// What restore steps have done.
     pub restore: RestoreProgress,
 }
@@ -144,22 +148,30 @@ impl StateSummary {
 
     /// The digest of the state.
     pub fn digest(&self) -> Digest {
-        let rest = StateSummary { membership: None, rows_digest: 0, identities_digest: 0, ..self.clone() };
+        let breakdowns = self.breakdowns.as_ref().map(BreakdownTotals::compared);
+        let rest = StateSummary { membership: None, rows_digest: 0, identities_digest: 0, breakdowns, ..self.clone() };
         Digest {
             consumed: self.offset(),
-            rollups: self.rows_digest ^ self.breakdowns.as_ref().map_or(0, BreakdownTotals::digest),
+            rollups: self.rows_digest ^ rest.breakdowns.as_ref().map_or(0, BreakdownTotals::digest),
             identities: self.identities_digest,
             counters: xxh3_64(&rest.encode()),
         }
     }
 
-    /// Writes it.
+    /// Notes that its routes and minutes have been converted into segments with these totals.
+    pub fn set_converted(&mut self, totals: &BreakdownTotals) {
+        self.unconverted = None;
+        self.breakdowns.iter_mut().for_each(|own| own.apply(totals));
+    }
+
+    /// Writes it. It must be converted (asserted).
     pub fn encode(&self) -> Vec<u8> {
+        assert_eq!(self.unconverted, None, "a state is converted before it is used");
         let has_erasures = self.erasures != Erasures::default();
         let has_restore = self.restore != RestoreProgress::default();
         let mut out = codec::begin(match self.breakdowns {
-            _ if has_restore => VERSION_WITH_RESTORE,
-            Some(_) => VERSION_WITH_BREAKDOWNS,
+            Some(_) => VERSION_WITH_SEGMENTS,
+            None if has_restore => VERSION_WITH_RESTORE,
             None if has_erasures => VERSION_WITH_ERASURES,
             None => VERSION,
         });
@@ -189,10 +201,11 @@ impl StateSummary {
         }
         out.extend_from_slice(&self.rows_digest.to_le_bytes());
         out.extend_from_slice(&self.identities_digest.to_le_bytes());
-        if has_restore {
-            out = postcard::to_extend(&(&self.erasures, &self.breakdowns, self.restore), out).expect("memory is there");
-        } else if let Some(breakdowns) = &self.breakdowns {
-            out = postcard::to_extend(&(&self.erasures, breakdowns), out).expect("memory is there");
+        if let Some(breakdowns) = &self.breakdowns {
+            out = postcard::to_extend(&(&self.erasures, breakdowns, self.restore), out).expect("memory is there");
+        } else if has_restore {
+            out =
+                postcard::to_extend(&(&self.erasures, None::<RowTotals>, self.restore), out).expect("memory is there");
         } else if has_erasures {
             out = postcard::to_extend(&self.erasures, out).expect("memory is there");
         }
@@ -201,21 +214,28 @@ impl StateSummary {
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<StateSummary, Error> {
-        let Some(&version @ (VERSION_WITH_ERASURES | VERSION_WITH_BREAKDOWNS | VERSION_WITH_RESTORE)) = bytes.first()
-        else {
+        let Some(&version @ VERSION_WITH_ERASURES..=VERSION_WITH_SEGMENTS) = bytes.first() else {
             return StateSummary::take_all(codec::open(LAYOUT, VERSION, bytes)?);
         };
         let mut reader = codec::open(LAYOUT, version, bytes)?;
-        let summary = StateSummary::take(&mut reader)?;
-        if version == VERSION_WITH_ERASURES {
-            return Ok(StateSummary { erasures: reader.last_value()?, ..summary });
+        let mut summary = StateSummary::take(&mut reader)?;
+        let mut in_rows: Option<RowTotals> = None;
+        match version {
+            VERSION_WITH_ERASURES => summary.erasures = reader.last_value()?,
+            VERSION_WITH_ROW_TOTALS => {
+                (summary.erasures, in_rows) = reader.last_value().map(|(own, rows)| (own, Some(rows)))?
+            }
+            VERSION_WITH_RESTORE => (summary.erasures, in_rows, summary.restore) = reader.last_value()?,
+            _ => {
+                let breakdowns;
+                (summary.erasures, breakdowns, summary.restore) = reader.last_value()?;
+                summary.breakdowns = Some(breakdowns);
+            }
         }
-        if version == VERSION_WITH_RESTORE {
-            let (erasures, breakdowns, restore) = reader.last_value()?;
-            return Ok(StateSummary { erasures, breakdowns, restore, ..summary });
+        if let Some(in_rows) = in_rows {
+            (summary.breakdowns, summary.unconverted) = Some(in_rows.split()).unzip();
         }
-        let (erasures, breakdowns) = reader.last_value()?;
-        Ok(StateSummary { erasures, breakdowns: Some(breakdowns), ..summary })
+        Ok(summary)
     }
 
     /// Reads any version. Also returns whether the digest of the rows uses the current hash; if not, it has to be computed again.
@@ -256,6 +276,7 @@ impl StateSummary {
             identities_digest: reader.u64()?,
             erasures: Erasures::default(),
             breakdowns: None,
+            unconverted: None,
             restore: RestoreProgress::default(),
         })
     }
@@ -277,10 +298,10 @@ fn take_consumed(reader: &mut Reader<'_>) -> Result<LogPosition, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::series::Bucket;
     use crate::state::recent_row::rollup_hash;
     use hourmark_model::domain::{Outcome, ResponseTime, Rollup, SketchConfig};
     use hourmark_model::format::{RestoreId, StoredRollup, golden};
+    use hourmark_model::segment::{Bucket, Checksum};
     use proptest::prelude::*;
 
     fn summary() -> StateSummary {
@@ -298,6 +319,7 @@ mod tests {
             identities_digest: 7,
             erasures: Erasures::default(),
             breakdowns: None,
+            unconverted: None,
             restore: RestoreProgress::default(),
         }
     }
@@ -306,8 +328,11 @@ mod tests {
     fn layout_with_a_restore_never_changes() {
         let phase = RestorePhase::Restoring { id: RestoreId(300), next: 9 };
         let restore = RestoreProgress { phase, totals: RecordTotals { rollups: 12, events: 900 } };
-        let summary = StateSummary { restore, breakdowns: Some(BreakdownTotals::default()), ..summary() };
-        golden::check("partition-state-v5", &summary.encode());
+        let released =
+            StateSummary { restore, breakdowns: Some(BreakdownTotals::default()), unconverted: Some(0), ..summary() };
+        assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v5")), Ok((released, true)));
+        let summary = StateSummary { restore, ..summary() };
+        assert_eq!(summary.encode()[0], VERSION_WITH_RESTORE);
         assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
     }
 
@@ -321,21 +346,41 @@ mod tests {
     }
 
     #[test]
-    fn layout_with_breakdowns_never_changes() {
-        let (mut breakdowns, mut rollup) = (BreakdownTotals::default(), Rollup::default());
+    fn the_totals_of_rows_are_read_as_the_digest_of_what_has_to_be_converted() {
+        let (mut digest, mut rollup) = (0, Rollup::default());
         for count in 1..100 {
             let outcome = Outcome::new(Some(if count % 10 == 0 { 500 } else { 200 }), None);
             rollup.record_with(outcome, [ResponseTime(count * 1000)].into_iter(), 0, &SketchConfig::default());
-            let stored = StoredRollup { revision: 1, rollup: rollup.clone() };
-            let bucket =
-                [Bucket::Day(Hour(24)), Bucket::Minutes(Hour(25)), Bucket::Minutes(Hour(26))][count as usize % 3];
-            // Also pins the hash and the size estimate of rollups with outcomes.
-            breakdowns.add(bucket, &rollup, rollup_hash(b"a", &stored));
+            // Also pins the hash of rollups with outcomes.
+            digest ^= rollup_hash(b"a", &StoredRollup { revision: 1, rollup: rollup.clone() });
         }
+        let mut breakdowns = BreakdownTotals::default();
         breakdowns.minutes_from = Hour(25);
-        let summary = StateSummary { breakdowns: Some(breakdowns), ..summary() };
-        golden::check("partition-state-v4", &summary.encode());
-        assert_eq!(StateSummary::decode_any(&summary.encode()), Ok((summary, true)));
+        let summary = StateSummary { breakdowns: Some(breakdowns), unconverted: Some(digest), ..summary() };
+        assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v4")), Ok((summary, true)));
+    }
+
+    fn with_minutes(hours: std::ops::Range<u32>) -> StateSummary {
+        let mut breakdowns = BreakdownTotals::default();
+        breakdowns.add(Bucket::Day(Hour(24)), Checksum { count: 3, hash: 300 });
+        hours
+            .clone()
+            .for_each(|hour| breakdowns.add(Bucket::Minutes(Hour(hour)), Checksum { count: 1, hash: hour.into() }));
+        breakdowns.minutes_from = Hour(hours.start);
+        breakdowns.begin_comparing(Hour(27));
+        StateSummary { breakdowns: Some(breakdowns), ..summary() }
+    }
+
+    #[test]
+    fn layout_with_segments_never_changes() {
+        golden::check("partition-state-v6", &with_minutes(25..29).encode());
+        assert_eq!(StateSummary::decode_any(&golden::read("partition-state-v6")), Ok((with_minutes(25..29), true)));
+    }
+
+    #[test]
+    fn replicas_agree_although_an_older_version_has_expired_more_minutes() {
+        assert_eq!(with_minutes(25..29).digest(), with_minutes(27..29).digest());
+        assert_ne!(with_minutes(25..29).digest(), with_minutes(28..29).digest());
     }
 
     #[test]

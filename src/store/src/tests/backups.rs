@@ -2,6 +2,7 @@
 
 use super::disk::Crash;
 use super::world::{Event, Log, Replica, SKETCH, app, events};
+use crate::SeriesLayout;
 use crate::dedup::Limits;
 use crate::error::Error;
 use crate::rows::RowBatch;
@@ -85,7 +86,11 @@ impl World {
 }
 
 fn export(replica: &Replica) -> Result<(PartitionHead, Vec<Record>, RecordTotals), Error> {
-    let mut exporter = replica.state.export(PARTITIONS)?;
+    export_as(replica, SeriesLayout::Chunks)
+}
+
+fn export_as(replica: &Replica, layout: SeriesLayout) -> Result<(PartitionHead, Vec<Record>, RecordTotals), Error> {
+    let mut exporter = replica.state.export_as(PARTITIONS, layout)?;
     let mut records = Vec::new();
     while let Some(page) = exporter.next_records()? {
         records.extend(page);
@@ -128,7 +133,7 @@ async fn original() -> World {
 async fn an_export_depends_neither_on_the_replica_nor_on_later_changes() {
     let mut world = original().await;
     let expected = export(&world.replicas[0]).unwrap();
-    let mut exporter = world.replicas[1].state.export(PARTITIONS).unwrap();
+    let mut exporter = world.replicas[1].state.export_as(PARTITIONS, SeriesLayout::Chunks).unwrap();
     let mut records = exporter.next_records().unwrap().unwrap();
     world.push_events(9, vec![(7, 100, 5), (9, 1, 5)]);
     world.checkpoint(Hour(0));
@@ -196,6 +201,32 @@ async fn a_restore_into_any_number_of_partitions_gives_the_same_rollups_and_coun
         }
         assert_eq!((rollups(exported), restored), (rollups(records.clone()), totals));
     }
+}
+
+#[tokio::test]
+async fn released_programs_can_decode_all_records_of_their_layout_and_a_restore_gives_them_back() {
+    let original = original().await;
+    let (head, records, totals) = export_as(&original.replicas[0], SeriesLayout::Rollups).unwrap();
+    let (mut decoded, mut counts) = (RecordTotals::default(), [0; 3]);
+    for record in rollups(records.clone()) {
+        let windows = record.decode().unwrap();
+        decoded += RecordTotals::of(record.period, &windows);
+        let count: u64 = windows.iter().map(|(_, stored)| stored.rollup.count()).sum();
+        match record.period {
+            Period::Hours(_) => {}
+            Period::RouteHours(_) => counts[0] += count,
+            Period::Minutes(_) => counts[1 + usize::from(record.route.is_some())] += count,
+        }
+    }
+    assert_eq!(decoded, totals);
+    assert!(counts[0] == totals.events && counts[1] == counts[2] && counts[1] > 0, "{counts:?}");
+
+    let mut world = World::new();
+    world.step(RestoreAction::Begin).await;
+    world.step(RestoreAction::Add { range: 0..1, records: records.clone() }).await;
+    assert_eq!(world.replicas[1].state.restored_totals(), totals);
+    world.step(RestoreAction::Finish { records: 1, baseline: head.baseline }).await;
+    assert_eq!(export_as(&world.replicas[1], SeriesLayout::Rollups).unwrap().1, records);
 }
 
 #[tokio::test]

@@ -1,61 +1,64 @@
-//! Routes and minutes: through erasures, expiry, flushes, crashes and snapshots, scans agree with a list of all events.
+//! Routes and minutes: through erasures, expiry, flushes, compactions, crashes and snapshots, scans agree with a list of all events.
 
 use super::disk::Crash;
-use super::world::{Log, PARTITION, Replica, SKETCH, app, events};
+use super::world::{Log, Replica, SKETCH, app, events};
 use crate::dedup::Limits;
-use crate::rows::keys;
-use crate::rows::series::{Bucket, Series};
+use crate::scan_totals;
+use crate::segments::runs;
+use cluster_base::environment::Disk;
 use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{AppId, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
 use hourmark_model::format::{
     AppFilter, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, RouteFilter, SeriesSelection,
     Spans,
 };
+use hourmark_model::segment::{self, Bucket};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::path::Path;
 
 /// Two hours before a UTC day ends, so that hours 0 to 5 lie on two days.
 const FIRST_HOUR: u32 = 490_006;
-const NO_LIMITS: MinuteLimits = MinuteLimits { first_hour: Hour(0), bytes_max: u64::MAX };
+pub const NO_LIMITS: MinuteLimits = MinuteLimits { first_hour: Hour(0), bytes_max: u64::MAX };
 
 /// The numbers of an app and of a route (0 for none), minutes since [`FIRST_HOUR`], and a value.
-type Event = (u8, u8, u32, u64);
+pub type Event = (u8, u8, u32, u64);
 
-fn hour(number: u32) -> Hour {
+pub fn hour(number: u32) -> Hour {
     Hour(FIRST_HOUR + number)
 }
 
-fn minute(number: u32) -> Minute {
+pub fn minute(number: u32) -> Minute {
     Minute(Minute::of(hour(0)).0 + number)
 }
 
-fn name(number: u8) -> AppId {
+pub fn name(number: u8) -> AppId {
     app(&format!("app {number}"))
 }
 
-fn route(number: u8) -> Option<Route> {
+pub fn route(number: u8) -> Option<Route> {
     Route::new(["", "GET /a", "GET /b", Route::OTHER][usize::from(number)])
 }
 
-fn record(rollup: &mut Rollup, value: u64) {
+pub fn record(rollup: &mut Rollup, value: u64) {
     let outcome = Outcome::new([None, Some(200), Some(200), Some(500)][value as usize % 4], None);
     rollup.record_with(outcome, [ResponseTime(value)].into_iter(), 0, &SKETCH);
 }
 
-struct World {
-    log: Log,
-    replicas: [Replica; 2],
-    events: Vec<Event>,
+pub struct World {
+    pub log: Log,
+    pub replicas: [Replica; 2],
+    pub events: Vec<Event>,
 }
 
 impl World {
-    fn new() -> World {
+    pub fn new() -> World {
         World { log: Log::default(), replicas: [(); 2].map(|()| Replica::new(&Limits::default())), events: Vec::new() }
     }
 
-    /// Applies an erasure, if there is one, and then events, in one checkpoint.
-    fn checkpoint(&mut self, erased: Option<Selection>, added: &[Event], limits: MinuteLimits) {
+    /// Applies an erasure, if there is one, and then events, in one checkpoint. Every third one has cells, as below feature level 8.
+    pub fn checkpoint(&mut self, erased: Option<Selection>, added: &[Event], limits: MinuteLimits) {
         let sequence = self.log.entries.len() as u64;
         if let Some(selection) = erased {
             self.events.retain(|event| !selection.contains(name(event.0).as_str(), minute(event.2).hour()));
@@ -78,24 +81,33 @@ impl World {
         let hours = hours
             .into_iter()
             .map(|((app, hour), (delta, cells))| ((app, hour, delta), cells.into_iter().map(cell).collect()));
-        let cells;
+        let cells: Vec<Vec<Cell>>;
         (checkpoint.deltas, cells) = hours.unzip();
-        self.log.push(Payload::Data(Entry::encode_checkpoint(
-            &checkpoint,
-            Some(&Breakdowns { limits: Some(limits), cells }),
-        )));
+        let limits = Some(self.replicas[0].state.minutes_within(limits));
+        let entry = if through % 3 == 2 {
+            Entry::encode_checkpoint(&checkpoint, Some(&Breakdowns { limits, cells }))
+        } else {
+            checkpoint.deltas.iter_mut().for_each(|(.., delta)| delta.set_has_minutes(true));
+            let cells = checkpoint
+                .deltas
+                .iter()
+                .zip(cells)
+                .flat_map(|((app, hour, _), cells)| cells.into_iter().map(|cell| (app.clone(), *hour, cell)));
+            segment::checkpoint_entry(&checkpoint, limits, &runs::of_cells(cells.collect(), &SKETCH).unwrap())
+        };
+        self.log.push(Payload::Data(entry));
         self.log.model.consumed = Some(through);
         self.events.extend(added);
         self.replicas.iter().for_each(|replica| self.log.feed(replica));
     }
 
-    async fn settle(&self) {
+    pub async fn settle(&self) {
         self.replicas[1].state.flush().await.unwrap();
         self.replicas[1].state.sweep().await.unwrap();
     }
 
     /// Compares a scan with the events. It is either complete, or reports an hour whose minutes have expired.
-    fn compare(&self, replica: &Replica, routes: &RouteFilter, periods: &[Range<u32>], reads_max: usize) {
+    pub fn compare(&self, replica: &Replica, routes: &RouteFilter, periods: &[Range<u32>], reads_max: usize) {
         let spans = Spans(periods.iter().map(|period| minute(period.start)..minute(period.end)).collect());
         let apps = AppFilter { text: String::new(), is_prefix: true, part: String::new() };
         let mut selection = SeriesSelection { routes: routes.clone(), ..SeriesSelection::new(apps, spans, reads_max) };
@@ -131,13 +143,45 @@ impl World {
         assert_eq!(flags, (undivided, has_overflow), "{routes:?} {periods:?}");
         if undivided.is_none() {
             assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{routes:?} {periods:?}");
+            let found = found.into_iter().map(|((_, _, place), rollup)| (place, rollup));
+            assert_eq!(totals(replica, SeriesSelection { after: None, ..selection }), by_period(found));
         }
     }
 
-    /// The series in the row store of the second replica.
-    fn stored_series(&self) -> BTreeSet<Series> {
-        let rows = self.replicas[1].state.shared.rows.scan(&[], &keys::partition_end(PARTITION), usize::MAX).unwrap();
-        rows.iter().filter_map(|(key, _)| Some(Series::split(keys::split(key)?.1)?.0)).collect()
+    /// Compares all kinds of scans with the events, and the replica's data with the digest of the first one.
+    pub async fn compare_all(&self, replica: &Replica) {
+        assert_eq!(replica.state.verify().await.unwrap(), self.replicas[0].state.digest());
+        for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(route(1).unwrap())] {
+            self.compare(replica, &routes, &[0..120, 60..360], 4096);
+            self.compare(replica, &routes, &[17..200, 190..301], 3);
+            self.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
+        }
+        let listed = replica.state.reader().routes(&name(0), hour(2)).unwrap();
+        let of_day = self.events.iter().filter(|event| event.0 == 0 && event.2 >= 120);
+        assert_eq!(BTreeSet::from_iter(listed), of_day.filter_map(|event| route(event.1)).collect());
+    }
+}
+
+/// The names of a replica's segment files.
+pub fn files(replica: &Replica) -> Vec<String> {
+    replica.disk.list(Path::new(crate::SEGMENTS_DIRECTORY)).unwrap()
+}
+
+fn by_period(rollups: impl Iterator<Item = (usize, Rollup)>) -> BTreeMap<usize, Rollup> {
+    let mut sums: BTreeMap<usize, Rollup> = BTreeMap::new();
+    rollups.for_each(|(place, rollup)| sums.entry(place).or_default().merge_whole(&rollup, &SKETCH));
+    sums
+}
+
+fn totals(replica: &Replica, mut selection: SeriesSelection) -> BTreeMap<usize, Rollup> {
+    let mut rollups = Vec::new();
+    loop {
+        // As if the open windows ended the first page early.
+        let last = selection.after.is_none().then(|| name(0));
+        let page = scan_totals(&replica.state.reader(), &selection, last.as_ref()).unwrap().page;
+        rollups.extend(page.series.into_iter().flat_map(|series| series.rollups));
+        let Some(through) = page.through else { return by_period(rollups.into_iter()) };
+        selection.after = Some(through);
     }
 }
 
@@ -160,7 +204,7 @@ fn some_limits() -> impl Strategy<Value = MinuteLimits> {
     prop_oneof![
         6 => Just(NO_LIMITS),
         1 => (0u32..4).prop_map(|first| MinuteLimits { first_hour: hour(first), ..NO_LIMITS }),
-        1 => (5000u64..40_000).prop_map(|bytes_max| MinuteLimits { bytes_max, ..NO_LIMITS }),
+        1 => (100u64..2000).prop_map(|bytes_max| MinuteLimits { bytes_max, ..NO_LIMITS }),
     ]
 }
 
@@ -170,12 +214,14 @@ async fn agrees_with_the_events(steps: Vec<(Option<Selection>, Vec<Event>, Minut
         let (snapshot, digest) = (world.replicas[1].state.snapshot().await.unwrap(), world.replicas[1].state.digest());
         let snapshot = (then == 0).then_some(snapshot);
         world.checkpoint(erased, &added, limits);
-        let minutes = world.replicas[0].state.minutes();
-        assert!(minutes.bytes <= limits.bytes_max || minutes.hours <= 2);
-        assert!(minutes.first.is_none_or(|first| first >= limits.first_hour));
+        assert!(world.replicas[0].state.minutes().first.is_none_or(|first| first >= limits.first_hour));
         match then {
             0 | 1 => world.settle().await,
             2 | 3 => world.replicas[1].state.flush().await.unwrap(),
+            7 | 8 => {
+                world.replicas[1].state.flush().await.unwrap();
+                world.replicas[1].state.compact_segments().await.unwrap();
+            }
             4 => world.replicas[0].install_from(&world.replicas[1]).await,
             _ => {
                 world.replicas[1].state.sweep().await.unwrap();
@@ -189,27 +235,19 @@ async fn agrees_with_the_events(steps: Vec<(Option<Selection>, Vec<Event>, Minut
         }
         for replica in &world.replicas {
             world.log.feed(replica);
-            assert_eq!(replica.state.verify().await.unwrap(), world.replicas[0].state.digest());
-            for routes in [RouteFilter::Merged, RouteFilter::Each, RouteFilter::One(route(1).unwrap())] {
-                world.compare(replica, &routes, &[0..120, 60..360], 4096);
-                world.compare(replica, &routes, &[17..200, 190..301], 3);
-                world.compare(replica, &routes, &[245..250, 250..251, 299..360], 40);
-            }
-            let listed = replica.state.reader().routes(&name(0), hour(2)).unwrap();
-            let of_day = world.events.iter().filter(|event| event.0 == 0 && event.2 >= 120);
-            assert_eq!(BTreeSet::from_iter(listed), of_day.filter_map(|event| route(event.1)).collect());
+            world.compare_all(replica).await;
         }
     }
     world.checkpoint(Some(Selection::Prefix(String::new(), Hour(0)..Hour(u32::MAX))), &[], NO_LIMITS);
     world.settle().await;
-    assert_eq!((world.stored_series(), world.replicas[1].state.minutes().bytes), (BTreeSet::new(), 0));
+    assert_eq!((files(&world.replicas[1]), world.replicas[1].state.minutes().bytes), (Vec::new(), 0));
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
     #[test]
     fn scans_of_routes_and_minutes_agree_with_the_events(
-        steps in prop::collection::vec((some_erasure(), some_events(), some_limits(), 0u8..7), 1..9),
+        steps in prop::collection::vec((some_erasure(), some_events(), some_limits(), 0u8..9), 1..12),
     ) {
         tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(agrees_with_the_events(steps));
     }
@@ -224,10 +262,11 @@ async fn expired_minutes_leave_the_store_without_a_scrub_and_late_events_do_not_
     // A leader whose clock is far ahead, and then one whose clock is right.
     world.checkpoint(None, &[], MinuteLimits { first_hour: hour(9000), ..NO_LIMITS });
     world.checkpoint(None, &[(0, 1, 7, 5), (0, 1, 187, 5)], NO_LIMITS);
-    assert!(!world.replicas[1].state.is_swept(0));
     world.settle().await;
-    let buckets: BTreeSet<_> = world.stored_series().iter().filter_map(Series::bucket).collect();
-    assert_eq!(buckets, [Bucket::Day(hour(0).day()), Bucket::Day(hour(2)), Bucket::Minutes(hour(3))].into());
+    let listed = world.replicas[1].state.shared.lock().segments.buckets().clone();
+    let buckets: Vec<_> = listed.keys().copied().collect();
+    assert_eq!(buckets, [Bucket::Day(hour(0).day()), Bucket::Day(hour(2)), Bucket::Minutes(hour(3))]);
+    assert_eq!(files(&world.replicas[1]).len(), super::segments::listed_files(&world.replicas[1]));
     assert!(world.replicas[1].state.is_swept(0));
     assert!(!crate::delete::remains::begin_scrub(&*world.replicas[1].state.shared.rows).unwrap());
     world.compare(&world.replicas[1], &RouteFilter::Each, &[0..180, 185..190], 4096);
@@ -236,7 +275,13 @@ async fn expired_minutes_leave_the_store_without_a_scrub_and_late_events_do_not_
 #[test]
 fn the_disk_budget_leaves_the_newest_two_hours() {
     let mut world = World::new();
-    world.checkpoint(None, &[0, 60, 120, 180].map(|at| (0, 1, at, 5)), MinuteLimits { bytes_max: 1, ..NO_LIMITS });
-    assert_eq!(world.replicas[0].state.minutes_from(), hour(2));
+    world.checkpoint(None, &[0, 60, 120, 180].map(|at| (0, 1, at, 5)), NO_LIMITS);
+    let bytes = world.replicas[0].state.minutes().bytes;
+    for (bytes_max, first) in [(bytes, Hour(0)), (bytes - 1, hour(1)), (1, hour(2))] {
+        let limits = MinuteLimits { bytes_max, ..NO_LIMITS };
+        world.checkpoint(None, &[], limits);
+        assert!(!world.replicas[0].state.minutes().exceed(limits));
+        assert_eq!(world.replicas.each_ref().map(|replica| replica.state.minutes_from()), [first; 2]);
+    }
     world.compare(&world.replicas[0], &RouteFilter::Each, &[120..181, 180..185], 4096);
 }

@@ -219,7 +219,8 @@ async fn a_snapshot_with_a_row_thrice_or_one_behind_its_end_is_refused_though_it
     let mut log = Log::default();
     let (replica, source) = (Replica::new(&Limits::default()), Replica::new(&Limits::default()));
     feed(&mut log, &source, 40);
-    let (mut capture, mut checker) = (source.state.capture().unwrap(), Checker::new(Limits::default()));
+    let (mut capture, mut checker) =
+        (source.state.capture().unwrap(), Checker::new(Limits::default(), &super::world::SKETCH));
     let header = capture.summary().clone();
     let mut rows = Vec::new();
     while let Some(chunk) = capture.next_chunk().unwrap() {

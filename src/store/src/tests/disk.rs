@@ -157,7 +157,7 @@ impl Disk for MemoryDisk {
     }
 
     fn usage(&self) -> io::Result<DiskUsage> {
-        Ok(DiskUsage::default())
+        Ok(DiskUsage { used_bytes: 0, free_bytes: if self.state().is_full { 0 } else { u64::MAX } })
     }
 
     fn birth(&self, _: &Path) -> io::Result<Option<u64>> {

@@ -149,7 +149,7 @@ async fn a_snapshot_shows_the_state_it_was_captured_at_while_flushes_go_on() {
     store(&mut log, &replica, &all[300..500]);
     let mut capture = replica.state.capture().unwrap();
     let (summary, digest) = (capture.summary().clone(), replica.state.digest());
-    let mut checker = Checker::new(Limits::default());
+    let mut checker = Checker::new(Limits::default(), &super::world::SKETCH);
     let mut chunks = 0;
     while let Some(chunk) = capture.next_chunk().unwrap() {
         checker.read(&chunk).unwrap();

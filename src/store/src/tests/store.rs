@@ -335,7 +335,7 @@ async fn sled_is_moved_aside_when_it_was_damaged_or_does_not_open() {
         .collect();
     names.sort();
     let aside = ["rollups.aside-1795464903000-damaged", "rollups.aside-1795464903000-unopenable"];
-    assert_eq!(names, [&["rollups"][..], &aside, &["rollups.room"]].concat());
+    assert_eq!(names, [&["rollups"][..], &aside, &["rollups.room", "segments"]].concat());
 }
 
 /// Rows whose files are damaged.

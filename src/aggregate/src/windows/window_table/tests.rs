@@ -1,10 +1,13 @@
 //! Tests of folding entries into a table, and of reading it.
 
 use super::*;
+use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
 use hourmark_model::domain::{Details, Event, MS_PER_HOUR, ROUTES_MAX, Route};
 use hourmark_model::format::{AppFilter, BatchBuilder, Part, RouteFilter, Spans};
+use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 
 fn part(events: &[(&str, u64, u64)]) -> Part {
     let mut batch = BatchBuilder::default();
@@ -28,6 +31,128 @@ fn fold(
 }
 
 const HOUR: u64 = MS_PER_HOUR;
+
+/// An app, a route, a minute since the epoch, a value, a status and a weight.
+type Detailed = (usize, usize, u32, u64, u64, u16);
+
+type Cells = BTreeMap<(Vec<u8>, Bucket, usize), Rollup>;
+
+fn name(number: usize, padding: usize) -> String {
+    if number == 0 { String::new() } else { format!("/{}{}", char::from(b'a' + number as u8), "x".repeat(padding)) }
+}
+
+/// The first day is too old for minutes.
+fn table_of(events: &[Detailed], padding: usize, mut table: WindowTable) -> WindowTable {
+    table.set_minutes_from(Some(Hour(24)));
+    for events in events.chunks(100) {
+        let mut batch = BatchBuilder::default();
+        for (app, route, minute, value, status, weight) in events {
+            let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
+            let details = Details { method: "", route: &name(*route, padding), outcome, weight };
+            let (time, response_time) = (Minute(*minute).start(), ResponseTime(*value));
+            batch.add_event(&Event { app_id: &name(app + 1, padding), time, response_time, details });
+        }
+        let part = Part { identity: None, events: events.len() as u32, batch: batch.finish() };
+        let entry = EventsEntry { stamp_ms: 999 * HOUR, ..entry(vec![part]) };
+        fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, 999 * HOUR)).unwrap();
+    }
+    table
+}
+
+fn checkpoint(table: &WindowTable, has_runs: bool, bytes_max: usize) -> (format::Checkpoint, Bytes) {
+    let format = Format { limits: None, has_runs, bytes_max };
+    checkpoint_entry::encode(&format::Checkpoint::default(), table, format, &SketchConfig::default())
+}
+
+fn add_cell(
+    cells: &mut Cells,
+    app: &AppId,
+    route: Option<&Route>,
+    (hour, minute): (Hour, Option<u8>),
+    rollup: &Rollup,
+) {
+    let in_minute = minute.map(|minute| (Bucket::Minutes(hour), minute.into()));
+    for (bucket, window) in in_minute.into_iter().chain(route.map(|_| (Bucket::Day(hour.day()), hour.0 as usize % 24)))
+    {
+        let cell = cells.entry((segment::SeriesKey::encode(app, route), bucket, window)).or_default();
+        cell.merge_whole(rollup, &SketchConfig::default());
+    }
+}
+
+/// The routes and minutes in a checkpoint of either version.
+fn cells_in(entry: &Bytes) -> Cells {
+    let (config, body, mut cells) = (SketchConfig::default(), entry.slice(1..), Cells::new());
+    let mut reader = format::CheckpointReader::new(body).unwrap();
+    for (bucket, pages) in segment::checkpoint_runs(&reader).unwrap().unwrap_or_default() {
+        for mut page in pages.into_iter().map(|page| PageReader::new(page).ok()) {
+            while let Some(mut entry) = page {
+                let add = |window, cell: segment::CellView<'_>| {
+                    let mut sum = CellSum::default();
+                    sum.add(cell, &config);
+                    cells.insert((entry.key().0.to_vec(), bucket, window), sum.take_rollup(&config));
+                };
+                Decoder::default().decode(entry.chunk(), ALL_WINDOWS, add).unwrap();
+                page = entry.advance().unwrap().then_some(entry);
+            }
+        }
+    }
+    while let Some((app, hour, _, own)) = reader.next_with_cells().unwrap() {
+        own.iter().for_each(|cell| add_cell(&mut cells, app, cell.route.as_ref(), (hour, cell.minute), &cell.rollup));
+    }
+    cells
+}
+
+#[test]
+fn minutes_and_then_routes_give_way_to_the_size_limit_but_the_hour_stays_whole() {
+    let events: Vec<_> =
+        (0..120).map(|number| (0, 1 + number / 60, 1440 + number as u32 % 60, number as u64, 200, 1)).collect();
+    let table = table_of(&events, 0, WindowTable::default());
+    for has_runs in [true, false] {
+        let mut bytes_max = usize::MAX;
+        for cells_left in [122, 2, 0] {
+            let (_, entry) = checkpoint(&table, has_runs, bytes_max);
+            let mut deltas = format::Checkpoint::decode(&entry[1..]).unwrap().deltas;
+            assert_eq!(deltas[0].2.has_minutes(), has_runs && cells_left == 122);
+            deltas[0].2.set_has_minutes(false);
+            assert_eq!((deltas, cells_in(&entry).len()), (table.deltas(&SketchConfig::default()), cells_left));
+            assert!(entry.len() <= bytes_max);
+            bytes_max = entry.len() - 1;
+        }
+    }
+}
+
+/// Events that are scattered over days, and others in a few cells, which fill up.
+fn detailed_events() -> impl Strategy<Value = Vec<Detailed>> {
+    let minute = prop_oneof![0u32..7000, 1439u32..1441, Just(1500)];
+    let (status, weight) =
+        (prop_oneof![9 => Just(200u64), 1 => 400u64..504], prop_oneof![99 => Just(1u16), 1 => 2u16..99]);
+    prop::collection::vec((0usize..2, 0usize..3, minute, 0u64..2_000_000_000, status, weight), 1..2500)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn both_versions_of_a_checkpoint_have_every_event_in_its_route_and_minute(
+        events in detailed_events(),
+        padding in prop_oneof![Just(0usize), Just(150)],
+        at_once: bool,
+    ) {
+        let (config, mut expected) = (SketchConfig::default(), Cells::new());
+        for (app, route, minute, value, status, weight) in &events {
+            let (outcome, weight) = (Outcome::new(Some(*status), None), Weight((*weight).try_into().unwrap()));
+            let window = (Minute(*minute).hour(), Some(Minute(*minute).place()).filter(|_| *minute >= 1440));
+            let (app, route) = (AppId::new(&name(app + 1, padding)).unwrap(), Route::new(&name(*route, padding)));
+            add_cell(&mut expected, &app, route.as_ref(), window, &Rollup::weighted(ResponseTime(*value), weight, outcome, false, &config));
+        }
+        let table = table_of(&events, padding, if at_once { WindowTable::recording_at_once() } else { WindowTable::default() });
+        for has_runs in [true, false] {
+            let (_, entry) = checkpoint(&table, has_runs, usize::MAX);
+            prop_assert_eq!(&cells_in(&entry), &expected);
+            prop_assert!(2 * table.bytes() + 64 >= entry.len(), "{} said, {} taken", table.bytes(), entry.len());
+        }
+    }
+}
 
 #[test]
 fn events_go_to_their_app_and_hour() {
@@ -59,9 +184,9 @@ fn routes_minutes_and_weights_reach_the_cells_and_scans() {
     table.set_minutes_from(Some(Hour(1)));
     let entry = EventsEntry { stamp_ms: HOUR, ..entry(vec![part]) };
     fold(&mut table, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR)).unwrap();
-    let (deltas, cells) = table.deltas_with_cells(&config);
+    let deltas = checkpoint(&table, true, usize::MAX).0.deltas;
     assert_eq!(deltas.iter().map(|delta| delta.2.events()).sum::<u64>(), table.tally().counted);
-    let has_minutes: Vec<_> = cells.iter().map(|cells| cells.iter().all(|cell| cell.minute.is_some())).collect();
+    let has_minutes: Vec<_> = deltas.iter().map(|delta| delta.2.has_minutes()).collect();
     assert_eq!(has_minutes, [false, true, false]);
 
     let page = |minutes: Range<u32>| {
@@ -111,7 +236,8 @@ fn tables_that_record_at_once_and_others_hold_the_same() {
     let config = SketchConfig::default();
     assert_eq!(table.deltas(&config), at_once.deltas(&config));
     assert_eq!(table.late(), at_once.late());
-    let waiting = ["a", "b"].map(|app| [&table, &at_once].map(|table| table.apps.find(app).unwrap().pending()));
+    let waiting =
+        ["a", "b"].map(|app| [&table, &at_once].map(|table| table.apps.find(app).unwrap().contents().1.len()));
     assert_eq!(waiting, [[9, 0], [1, 0]]);
 }
 

@@ -62,12 +62,21 @@ pub(super) fn put_sum_and_extremes(out: &mut Vec<u8>, rollup: &Rollup) {
 
 pub(super) fn put_sketch(out: &mut Vec<u8>, sketch: &Sketch) {
     put_varint(out, u128::from(sketch.zeros()));
-    put_varint(out, sketch.bins().count() as u128);
+    let (first_key, counts) = sketch.counts();
+    // Half of the bins are empty, in no pattern, so they are left out without a branch.
+    let (mut places, mut filled) = (vec![0u16; counts.len()], 0);
+    for (place, count) in (0..).zip(&counts) {
+        places[filled] = place;
+        filled += usize::from(*count > 0);
+    }
+    put_varint(out, filled as u128);
+    out.reserve(3 * filled);
     let mut before = 0;
-    for (key, count) in sketch.bins() {
-        put_varint(out, u128::from(zigzag(i64::from(key) - before)));
-        put_varint(out, u128::from(count));
-        before = i64::from(key);
+    for place in &places[..filled] {
+        let key = i64::from(first_key) + i64::from(*place);
+        put_varint(out, u128::from(zigzag(key - before)));
+        put_varint(out, u128::from(counts[usize::from(*place)]));
+        before = key;
     }
 }
 

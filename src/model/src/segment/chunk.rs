@@ -1,0 +1,379 @@
+//! A chunk: the cells of one series in one bucket, in columns.
+//!
+//! | field | size | meaning |
+//! |---|---|---|
+//! | flags | 1 | 1 if it [counts in its app](Chunk::counts_in_app), plus 2 if it has summaries, plus 4 times the scale of its samples |
+//! | summaries | varint, bytes | if flagged: for each cell that is a [summary](super::summary), its length (varint) and bytes |
+//! | columns | the rest | a stream of [bits](super::bits) |
+//!
+//! | column | code | meaning |
+//! |---|---|---|
+//! | windows | Golomb | the number of cells minus 1, and for each cell the empty windows before it |
+//! | sizes | Golomb | for each cell its samples minus 1, or 64 for a summary |
+//! | orders | 2 × 6 bits | of the first values, and of the gaps. This column and the next ones exist only if there are samples |
+//! | tags | Golomb, 13 bits each | the number of different [tags](Sample) minus 1, and the tags, the most frequent one first |
+//! | exceptions | Golomb | with several tags: the number of samples without the first tag, and for each the samples skipped and its tag's place |
+//! | values | Golomb | for each cell its smallest value, and the gaps to the next ones. Gaps in larger cells have a lower order |
+
+use super::bits::{BitReader, BitWriter, bit_length};
+use super::cell::CellView;
+use super::sample::Sample;
+use super::scale::{SCALE_MAX, UNITS, in_units, scale_for};
+use super::summary::Summary;
+use crate::domain::{EXACT_VALUES_MAX, MINUTES, ResponseTime};
+use crate::format::Error;
+use crate::format::codec::{Reader, put_bytes};
+use std::hint::select_unpredictable;
+
+const LAYOUT: &str = "chunk of a series";
+const COUNTS_IN_APP: u8 = 1;
+const HAS_SUMMARIES: u8 = 2;
+const SCALE_SHIFT: u8 = 2;
+
+/// The most windows of a bucket.
+pub(super) const WINDOWS_MAX: usize = MINUTES as usize;
+
+/// The size that stands for a summary.
+const SUMMARY: u8 = EXACT_VALUES_MAX as u8 + 1;
+
+/// Marks the first sample of a cell, where the others have the size or the order of their cell.
+const FIRST: u8 = 128;
+
+/// A set of the windows of a bucket, one bit each. The first window has the lowest bit.
+pub type WindowSet = u64;
+
+/// The windows of any bucket.
+pub const ALL_WINDOWS: WindowSet = (1 << WINDOWS_MAX) - 1;
+
+/// An encoded chunk. Its bytes are checked as they are read.
+#[derive(Debug, Clone, Copy)]
+pub struct Chunk<'a>(pub &'a [u8]);
+
+/// Encodes chunks, one after the other.
+#[derive(Debug, Default)]
+pub(super) struct Encoder {
+    windows: WindowSet,
+    sizes: Vec<u8>,
+    samples: Vec<Gap>,
+    summaries: Vec<u8>,
+    summary: Vec<u8>,
+    /// The different tags, ascending, with their numbers of samples.
+    tags: Vec<(u16, usize)>,
+}
+
+/// A sample as it is written. All loops go over the samples of a whole chunk: a loop for each cell would mispredict its end.
+#[derive(Debug, Clone, Copy)]
+struct Gap {
+    /// The difference to the value before it in its cell, or to zero.
+    value: u64,
+    tag: u16,
+    /// [`FIRST`], or the logarithm of the size of its cell.
+    size_bits: u8,
+}
+
+/// Decodes chunks into memory that it reuses.
+#[derive(Debug, Default)]
+pub struct Decoder {
+    samples: Vec<Sample>,
+    /// For each sample its order, plus [`FIRST`] if it is the first of its cell.
+    orders: Vec<u8>,
+    tags: Vec<u16>,
+    summary: Summary,
+}
+
+/// What comes before the samples.
+struct Head<'a> {
+    unit: u64,
+    summaries: Reader<'a>,
+    windows: WindowSet,
+    sizes: [u8; WINDOWS_MAX],
+    samples: usize,
+    rest: BitReader<'a>,
+}
+
+impl<'a> Chunk<'a> {
+    /// Returns whether its cells also count in the series of its app as a whole.
+    ///
+    /// Listing the events of a quiet app again by minute would double its size and save a query nothing. So the minutes of its routes count
+    /// in the app instead. Within one run or segment, this holds for all routes of an app or for none.
+    pub fn counts_in_app(self) -> bool {
+        self.0.first().is_some_and(|flags| flags & COUNTS_IN_APP != 0)
+    }
+
+    /// Returns the windows that have a cell.
+    pub fn windows(self) -> Result<WindowSet, Error> {
+        Ok(self.head()?.windows)
+    }
+
+    /// Returns the windows that have a cell, and the number of events. A summary counts as 65.
+    pub(super) fn size(self) -> Result<(WindowSet, usize), Error> {
+        let head = self.head()?;
+        Ok((head.windows, head.sizes.iter().map(|size| usize::from(*size)).sum()))
+    }
+
+    /// Calls `each` with the window and the bytes of each summary.
+    pub(super) fn summaries(self, mut each: impl FnMut(usize, &'a [u8])) -> Result<(), Error> {
+        let Head { mut summaries, mut windows, sizes, .. } = self.head()?;
+        for size in &sizes[..windows.count_ones() as usize] {
+            if *size == SUMMARY {
+                each(windows.trailing_zeros() as usize, summaries.bytes()?);
+            }
+            windows &= windows - 1;
+        }
+        Ok(())
+    }
+
+    /// Returns whether any cell is a summary.
+    pub(super) fn has_summaries(self) -> bool {
+        self.0.first().is_some_and(|flags| flags & HAS_SUMMARIES != 0)
+    }
+
+    /// Appends a copy that counts only in its own series.
+    pub(super) fn copy_apart(self, out: &mut Vec<u8>) {
+        out.extend(self.0.first().map(|flags| flags & !COUNTS_IN_APP));
+        out.extend_from_slice(self.0.get(1..).unwrap_or_default());
+    }
+
+    #[inline]
+    fn head(self) -> Result<Head<'a>, Error> {
+        let mut reader = Reader::new(LAYOUT, self.0);
+        let flags = reader.byte()?;
+        let unit = *UNITS.get(usize::from(flags >> SCALE_SHIFT)).ok_or(invalid("scale"))?;
+        let summaries = Reader::new(LAYOUT, if flags & HAS_SUMMARIES == 0 { &[] } else { reader.bytes()? });
+        let mut rest = BitReader::new(reader.take(reader.remaining())?);
+        let (mut windows, mut sizes, mut samples) = (0, [0; WINDOWS_MAX], 0);
+        let cells = sizes.get_mut(..=rest.golomb(0) as usize).ok_or(invalid("number of cells"))?;
+        let mut next = 0;
+        for _ in 0..cells.len() {
+            next += rest.golomb(0) + 1;
+            if next > WINDOWS_MAX as u64 {
+                return Err(invalid("window"));
+            }
+            windows |= 1 << (next - 1);
+        }
+        for size in cells {
+            *size = u8::try_from(rest.golomb(0) + 1).ok().filter(|size| *size <= SUMMARY).ok_or(invalid("size"))?;
+            samples += if *size == SUMMARY { 0 } else { usize::from(*size) };
+        }
+        if rest.is_intact() { Ok(Head { unit, summaries, windows, sizes, samples, rest }) } else { Err(truncated()) }
+    }
+}
+
+impl Encoder {
+    /// Adds a cell after all others of the chunk (asserted).
+    pub fn push(&mut self, window: usize, cell: CellView<'_>) {
+        match cell {
+            CellView::Samples(samples) => {
+                assert!((1..=EXACT_VALUES_MAX).contains(&samples.len()), "a cell of {} samples", samples.len());
+                self.begin_cell(window, samples.len() as u8);
+                let (mut before, mut size_bits) = (0, FIRST);
+                self.samples.extend(samples.iter().map(|Sample { value, tag }| {
+                    let gap = Gap { value: value - before, tag: *tag, size_bits };
+                    (before, size_bits) = (*value, samples.len().ilog2() as u8);
+                    gap
+                }));
+            }
+            CellView::Summary(summary) => {
+                let mut encoded = std::mem::take(&mut self.summary);
+                encoded.clear();
+                summary.encode(&mut encoded);
+                self.push_summary(window, &encoded);
+                self.summary = encoded;
+            }
+        }
+    }
+
+    /// Like [`Encoder::push`], for a summary of another chunk.
+    pub fn push_summary(&mut self, window: usize, encoded: &[u8]) {
+        self.begin_cell(window, SUMMARY);
+        put_bytes(&mut self.summaries, encoded);
+    }
+
+    fn begin_cell(&mut self, window: usize, size: u8) {
+        assert!(window < WINDOWS_MAX && self.windows >> window == 0, "window {window} follows {:#b}", self.windows);
+        self.windows |= 1 << window;
+        self.sizes.push(size);
+    }
+
+    /// Returns whether the chunk has no cell yet.
+    pub fn is_empty(&self) -> bool {
+        self.windows == 0
+    }
+
+    /// Replaces the content of `out` by the chunk, which must have a cell, and begins the next one.
+    pub fn finish(&mut self, counts_in_app: bool, out: &mut Vec<u8>) {
+        let scale = self.samples.iter().fold(SCALE_MAX, |scale, sample| scale_for(sample.value, scale));
+        let has_summaries = !self.summaries.is_empty();
+        out.clear();
+        out.push(u8::from(counts_in_app) | u8::from(has_summaries) << 1 | (scale as u8) << SCALE_SHIFT);
+        if has_summaries {
+            put_bytes(out, &self.summaries);
+        }
+        let mut bits = BitWriter::new(out);
+        bits.golomb(self.sizes.len() as u64 - 1, 0);
+        while self.windows != 0 {
+            let empty = self.windows.trailing_zeros();
+            bits.golomb(empty.into(), 0);
+            self.windows >>= empty + 1;
+        }
+        self.sizes.iter().for_each(|size| bits.golomb(u64::from(*size) - 1, 0));
+        if !self.samples.is_empty() {
+            self.put_samples(&mut bits, scale);
+        }
+        bits.finish();
+        self.sizes.clear();
+        self.samples.clear();
+        self.summaries.clear();
+    }
+
+    #[inline(always)]
+    fn put_samples(&mut self, bits: &mut BitWriter<'_>, scale: usize) {
+        let (mut cells, mut first_bits, mut all_bits) = (0, 0, 0);
+        for gap in &mut self.samples {
+            gap.value = in_units(gap.value, scale);
+            let (is_first, length) = (u32::from(gap.size_bits == FIRST), bit_length(gap.value));
+            cells += is_first;
+            first_bits += is_first * length;
+            all_bits += length + u32::from(gap.size_bits & !FIRST);
+        }
+        let first_order = (first_bits / cells + 1).min(57);
+        let gap_order = ((all_bits - first_bits) / (self.samples.len() as u32 - cells).max(1)).min(57);
+        bits.put((first_order | gap_order << 6).into(), 12);
+        self.put_tags(bits);
+        for gap in &self.samples {
+            let order = gap_order.saturating_sub(gap.size_bits.into());
+            bits.golomb(gap.value, select_unpredictable(gap.size_bits == FIRST, first_order, order));
+        }
+    }
+
+    #[inline(always)]
+    fn put_tags(&mut self, bits: &mut BitWriter<'_>) {
+        self.tags.clear();
+        for alike in self.samples.chunk_by(|one, next| one.tag == next.tag) {
+            match self.tags.binary_search_by_key(&alike[0].tag, |(tag, _)| *tag) {
+                Ok(place) => self.tags[place].1 += alike.len(),
+                Err(place) => self.tags.insert(place, (alike[0].tag, alike.len())),
+            }
+        }
+        let most = (0..self.tags.len()).max_by_key(|place| self.tags[*place].1).expect("there are samples");
+        let (usual, usual_samples) = self.tags.remove(most);
+        bits.golomb(self.tags.len() as u64, 0);
+        bits.put(usual.into(), Sample::TAG_BITS);
+        self.tags.iter().for_each(|(tag, _)| bits.put((*tag).into(), Sample::TAG_BITS));
+        if self.tags.is_empty() {
+            return;
+        }
+        let exceptions = self.samples.len() - usual_samples;
+        bits.golomb(exceptions as u64 - 1, 0);
+        let (order, mut next) = (skip_order(self.samples.len(), exceptions), 0);
+        for (place, sample) in self.samples.iter().enumerate().filter(|(_, sample)| sample.tag != usual) {
+            bits.golomb((place - next) as u64, order);
+            let number = self.tags.partition_point(|(tag, _)| *tag < sample.tag);
+            bits.put(number as u64, bit_length(self.tags.len() as u64 - 1));
+            next = place + 1;
+        }
+    }
+}
+
+impl Decoder {
+    /// Calls `each` with the window and the cell of those `wanted` windows that have one, ascending.
+    ///
+    /// After an error, `each` may have been called for some cells, all of them valid.
+    #[inline]
+    pub fn decode(
+        &mut self,
+        chunk: Chunk<'_>,
+        wanted: WindowSet,
+        mut each: impl FnMut(usize, CellView<'_>),
+    ) -> Result<(), Error> {
+        let mut head = chunk.head()?;
+        // The cells after the last wanted one are not read.
+        let mut windows = head.windows & ((1 << bit_length(head.windows & wanted)) - 1);
+        let cells = windows.count_ones() as usize;
+        if head.samples > 0 && cells > 0 {
+            self.take_samples(&mut head, cells)?;
+        }
+        let mut unread = &self.samples[..];
+        let is_whole = windows == head.windows;
+        for size in &head.sizes[..cells] {
+            let window = windows.trailing_zeros() as usize;
+            windows &= windows - 1;
+            let is_wanted = wanted >> window & 1 == 1;
+            if *size == SUMMARY {
+                let bytes = head.summaries.bytes()?;
+                if is_wanted {
+                    self.summary.decode(bytes).ok_or(invalid("summary"))?;
+                    each(window, CellView::Summary(&self.summary));
+                }
+            } else {
+                let cell = unread.split_off(..usize::from(*size)).expect("the sizes add up to the samples");
+                if is_wanted {
+                    each(window, CellView::Samples(cell));
+                }
+            }
+        }
+        let has_tail = !head.rest.is_exactly_read() || head.summaries.remaining() > 0;
+        if is_whole && has_tail { Err(invalid("tail")) } else { Ok(()) }
+    }
+
+    /// Reads the samples of the first cells.
+    fn take_samples(&mut self, head: &mut Head<'_>, cells: usize) -> Result<(), Error> {
+        let [first_order, gap_order] = self.take_tags(&mut head.rest, head.samples)?;
+        self.orders.resize(self.orders.len().max(head.samples + EXACT_VALUES_MAX), 0);
+        let mut count = 0;
+        for size in head.sizes[..cells].iter().filter(|size| **size != SUMMARY) {
+            // Filling a fixed length needs no loop. The next cell overwrites the excess.
+            self.orders[count..count + EXACT_VALUES_MAX].fill(gap_order.saturating_sub(size.ilog2()) as u8);
+            self.orders[count] = FIRST | first_order as u8;
+            count += usize::from(*size);
+        }
+        let (mut bits, mut units, mut largest) = (head.rest.clone(), 0u64, 0);
+        for (sample, order) in self.samples.iter_mut().zip(&self.orders[..count]) {
+            let before = select_unpredictable(order & FIRST == 0, units, 0);
+            units = before.saturating_add(bits.golomb((order & !FIRST).into()));
+            largest = largest.max(units);
+            sample.value = units.wrapping_mul(head.unit);
+        }
+        head.rest = bits;
+        match largest.checked_mul(head.unit) {
+            _ if !head.rest.is_intact() => Err(truncated()),
+            Some(largest) if largest <= ResponseTime::MAX.0 => Ok(()),
+            _ => Err(invalid("value")),
+        }
+    }
+
+    /// Reads the tags of all samples. Returns the orders, which come before them.
+    fn take_tags(&mut self, bits: &mut BitReader<'_>, samples: usize) -> Result<[u32; 2], Error> {
+        let orders = [bits.take(6) as u32, bits.take(6) as u32];
+        let others = Some(bits.golomb(0)).filter(|others| *others < samples as u64).ok_or(invalid("number of tags"))?;
+        self.tags.clear();
+        self.tags.extend((0..=others).map(|_| bits.take(Sample::TAG_BITS) as u16));
+        if !self.tags.iter().all(|tag| Sample::is_tag(*tag)) {
+            return Err(invalid("outcome"));
+        }
+        self.samples.clear();
+        self.samples.resize(samples, Sample { value: 0, tag: self.tags[0] });
+        if others > 0 {
+            let exceptions = bits.golomb(0) as usize + 1;
+            let (order, mut next) = (skip_order(samples, exceptions), 0);
+            for _ in 0..exceptions {
+                next += bits.golomb(order) as usize + 1;
+                let tag = self.tags.get(1 + bits.take(bit_length(others - 1)) as usize);
+                self.samples.get_mut(next - 1).ok_or(invalid("exception"))?.tag = *tag.ok_or(invalid("exception"))?;
+            }
+        }
+        Ok(orders)
+    }
+}
+
+fn skip_order(samples: usize, exceptions: usize) -> u32 {
+    (samples / exceptions).max(1).ilog2()
+}
+
+fn invalid(field: &'static str) -> Error {
+    Error::Invalid(LAYOUT, field)
+}
+
+fn truncated() -> Error {
+    Error::Truncated(LAYOUT)
+}

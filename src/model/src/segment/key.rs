@@ -1,0 +1,155 @@
+//! Which series, and which span of time.
+
+use super::chunk::WindowSet;
+use crate::domain::{APP_ID_BYTES_MAX, AppId, Hour, MINUTES, ROUTE_BYTES_MAX, Route};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+const END: u8 = 0;
+const EQUALS: u8 = 1;
+const HOURS_PER_DAY: u32 = 24;
+
+/// The span of time that a run or a segment covers, and the length of its windows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Bucket {
+    /// The hours of the UTC day that begins with this hour.
+    Day(Hour),
+    /// The minutes of this hour.
+    Minutes(Hour),
+}
+
+/// The key of a series: an app with a set of labels.
+///
+/// It is the app and a zero byte, and then for each label, ascending by name: the name, the byte 1, the value and a zero byte. The route is
+/// the label with the empty name. Names and values contain no control characters. So keys are ordered by app; the app as a whole comes
+/// first, then its routes by name, and then the series without a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SeriesKey<'a>(pub &'a [u8]);
+
+impl Bucket {
+    /// The length of [`Bucket::to_bytes`].
+    pub const BYTES: usize = 5;
+
+    /// Returns the hours that it covers.
+    pub fn hours(self) -> Range<Hour> {
+        match self {
+            Bucket::Day(day) => day..Hour(day.0.saturating_add(HOURS_PER_DAY)),
+            Bucket::Minutes(hour) => hour..Hour(hour.0.saturating_add(1)),
+        }
+    }
+
+    /// Returns its windows that lie in the hours for which `is_wanted` holds.
+    pub fn windows_of(self, is_wanted: impl Fn(Hour) -> bool) -> WindowSet {
+        match self {
+            Bucket::Day(day) => {
+                let wanted = (day.0..self.hours().end.0).filter(|hour| is_wanted(Hour(*hour)));
+                wanted.fold(0, |windows, hour| windows | 1 << (hour - day.0))
+            }
+            Bucket::Minutes(hour) if is_wanted(hour) => self.windows(),
+            Bucket::Minutes(_) => 0,
+        }
+    }
+
+    /// Returns all its windows.
+    pub fn windows(self) -> WindowSet {
+        (1 << if matches!(self, Bucket::Day(_)) { HOURS_PER_DAY } else { MINUTES }) - 1
+    }
+
+    /// Returns whether it has the minutes of an hour before `first`.
+    pub fn has_minutes_before(self, first: Hour) -> bool {
+        matches!(self, Bucket::Minutes(hour) if hour < first)
+    }
+
+    /// Returns 0 for a day or 1 for minutes, and the first hour (big endian). The bytes are ordered like the buckets.
+    pub fn to_bytes(self) -> [u8; Bucket::BYTES] {
+        let [a, b, c, d] = self.hours().start.0.to_be_bytes();
+        [u8::from(matches!(self, Bucket::Minutes(_))), a, b, c, d]
+    }
+
+    /// Reads what [`Bucket::to_bytes`] wrote, and returns the bytes after it.
+    pub fn split(bytes: &[u8]) -> Option<(Bucket, &[u8])> {
+        let ([kind, hour @ ..], rest) = bytes.split_first_chunk::<{ Bucket::BYTES }>()?;
+        let hour = Hour(u32::from_be_bytes(*hour));
+        match kind {
+            0 if hour.day() == hour => Some((Bucket::Day(hour), rest)),
+            1 => Some((Bucket::Minutes(hour), rest)),
+            _ => None,
+        }
+    }
+}
+
+impl<'a> SeriesKey<'a> {
+    /// Returns the key of a route, or of the app as a whole.
+    pub fn encode(app: &AppId, route: Option<&Route>) -> Vec<u8> {
+        let mut key = Vec::new();
+        SeriesKey::write(app, route, &mut key);
+        key
+    }
+
+    /// Like [`SeriesKey::encode`], but replaces the content of `key`.
+    pub fn write(app: &AppId, route: Option<&Route>, key: &mut Vec<u8>) {
+        key.clear();
+        key.extend_from_slice(app.as_str().as_bytes());
+        key.push(END);
+        if let Some(route) = route {
+            key.push(EQUALS);
+            key.extend_from_slice(route.as_str().as_bytes());
+            key.push(END);
+        }
+    }
+
+    /// Returns what the keys of an app's series that have a route begin with.
+    pub fn routes_prefix(app: &AppId) -> Vec<u8> {
+        [app.as_str().as_bytes(), &[END, EQUALS]].concat()
+    }
+
+    /// Returns whether the bytes have the layout of a key. The other methods need that.
+    pub fn is_valid(self) -> bool {
+        let Some((app, mut rest)) = take_text(self.0, END) else { return false };
+        let mut last_name = None;
+        while !rest.is_empty() {
+            let Some((name, after_name)) = take_text(rest, EQUALS) else { return false };
+            let Some((value, after_value)) = take_text(after_name, END) else { return false };
+            let is_ascending = last_name.replace(name).is_none_or(|last| last < name);
+            if !is_ascending || name.len() > ROUTE_BYTES_MAX || !(1..=ROUTE_BYTES_MAX).contains(&value.len()) {
+                return false;
+            }
+            rest = after_value;
+        }
+        (1..=APP_ID_BYTES_MAX).contains(&app.len()) && (self.0.is_ascii() || str::from_utf8(self.0).is_ok())
+    }
+
+    /// Returns the key of its app as a whole, with which the keys of all the app's series begin.
+    pub fn whole_app(self) -> SeriesKey<'a> {
+        SeriesKey(self.0.split_inclusive(|byte| *byte == END).next().unwrap_or_default())
+    }
+
+    /// Returns the name of its app.
+    pub fn app_name(self) -> &'a str {
+        let name = self.whole_app().0.strip_suffix(&[END]);
+        name.and_then(|name| str::from_utf8(name).ok()).expect("a valid key begins with an app")
+    }
+
+    /// Returns the name of its route, and the bytes of its other labels.
+    pub fn labels(self) -> (Option<&'a [u8]>, &'a [u8]) {
+        let labels = &self.0[self.whole_app().0.len()..];
+        let route = labels.strip_prefix(&[EQUALS]).and_then(|rest| rest.split(|byte| *byte == END).next());
+        (route, &labels[route.map_or(0, |route| route.len() + 2)..])
+    }
+
+    /// Returns whether a route is its only label.
+    pub fn is_route(self) -> bool {
+        matches!(self.labels(), (Some(_), []))
+    }
+
+    /// Returns its route.
+    pub fn route(self) -> Option<Route> {
+        Route::new(str::from_utf8(self.labels().0?).ok()?)
+    }
+}
+
+/// Splits bytes around their first control character, which must be `separator`.
+fn take_text(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+    let (text, rest) = bytes.split_at(bytes.iter().position(u8::is_ascii_control)?);
+    Some((text, rest.strip_prefix(&[separator])?))
+}

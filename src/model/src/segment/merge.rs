@@ -1,0 +1,249 @@
+//! Merges the chunks of a bucket into one for each series.
+
+use super::cell::{CellSum, CellView};
+use super::chunk::{ALL_WINDOWS, Chunk, Decoder, Encoder, WINDOWS_MAX, WindowSet};
+use super::key::SeriesKey;
+use crate::domain::{EXACT_VALUES_MAX, Rollup, SketchConfig};
+use crate::format::Error;
+use std::ops::Range;
+
+/// Entries of one bucket in any order, with any number of chunks for a series.
+#[derive(Debug, Default)]
+pub struct Entries {
+    bytes: Vec<u8>,
+    entries: Vec<Entry>,
+}
+
+/// Merges and converts chunks, in memory that it reuses. After an error it must be dropped.
+#[derive(Debug)]
+pub struct Merger {
+    decoder: Decoder,
+    sums: WindowSums,
+    chunk: Vec<u8>,
+}
+
+/// A sum for each window of a bucket.
+#[derive(Debug)]
+pub(super) struct WindowSums {
+    config: SketchConfig,
+    sums: [CellSum; WINDOWS_MAX],
+    filled: WindowSet,
+    /// The summaries that are copied as they are, instead of a sum.
+    copies: [Vec<u8>; WINDOWS_MAX],
+    copied: WindowSet,
+    encoder: Encoder,
+}
+
+#[derive(Debug)]
+struct Entry {
+    key: Range<usize>,
+    chunk: Range<usize>,
+    /// The windows that count.
+    windows: WindowSet,
+}
+
+/// Receives entries, ascending by key.
+pub(super) type Output<'a> = dyn FnMut(SeriesKey<'_>, Chunk<'_>) + 'a;
+
+impl Entries {
+    /// Adds a copy of an entry with a valid key, without the windows in `erased`.
+    pub fn push(&mut self, key: SeriesKey<'_>, chunk: Chunk<'_>, erased: WindowSet) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(key.0);
+        self.bytes.extend_from_slice(chunk.0);
+        let (key, chunk) = (start..start + key.0.len(), start + key.0.len()..self.bytes.len());
+        self.entries.push(Entry { key, chunk, windows: ALL_WINDOWS & !erased });
+    }
+
+    /// Returns the size of its keys and chunks.
+    pub fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Returns the key that was added last.
+    pub fn last_key(&self) -> Option<SeriesKey<'_>> {
+        self.entries.last().map(|entry| self.key(entry))
+    }
+
+    fn key(&self, entry: &Entry) -> SeriesKey<'_> {
+        SeriesKey(&self.bytes[entry.key.clone()])
+    }
+
+    fn chunk(&self, entry: &Entry) -> Chunk<'_> {
+        Chunk(&self.bytes[entry.chunk.clone()])
+    }
+}
+
+impl Merger {
+    /// Returns one for sketches of this configuration.
+    pub fn new(config: &SketchConfig) -> Merger {
+        Merger { decoder: Decoder::default(), sums: WindowSums::new(config), chunk: Vec::new() }
+    }
+
+    /// Removes all entries, and calls `out` once for each series that has cells. The only chunk of a series is copied without decoding.
+    pub fn merge(&mut self, entries: &mut Entries, out: &mut Output<'_>) -> Result<(), Error> {
+        let mut sorted = std::mem::take(&mut entries.entries);
+        // The entries of each source are ascending, which a stable sort makes use of.
+        sorted.sort_by(|one, other| entries.key(one).cmp(&entries.key(other)));
+        let mut rest = &sorted[..];
+        while let Some(first) = rest.first() {
+            let app = entries.key(first).whole_app();
+            let count = rest.partition_point(|entry| entries.key(entry).0.starts_with(app.0));
+            self.merge_app(entries, rest.split_off(..count).expect("they are among the rest"), out)?;
+        }
+        sorted.clear();
+        entries.entries = sorted;
+        entries.bytes.clear();
+        Ok(())
+    }
+
+    /// Returns a chunk with these rollups, by window; `None` if there are none, or one is empty or contradicts itself.
+    pub fn chunk_of<'r>(&mut self, rollups: impl IntoIterator<Item = (usize, &'r Rollup)>) -> Option<Chunk<'_>> {
+        let mut rollups = rollups.into_iter();
+        let added = rollups.try_for_each(|(window, rollup)| self.sums.add_rollup(window, rollup));
+        let has_cells = self.sums.finish(false, &mut self.chunk);
+        added.filter(|()| has_cells).map(|()| Chunk(&self.chunk))
+    }
+
+    /// Divides a chunk into pieces that each have at most `bytes_max` bytes or a single cell, and calls `out` for each.
+    pub fn split(&mut self, chunk: Chunk<'_>, bytes_max: usize, out: &mut dyn FnMut(Chunk<'_>)) -> Result<(), Error> {
+        let windows = if chunk.0.len() > bytes_max { chunk.windows()? } else { 0 };
+        if windows.count_ones() <= 1 {
+            out(chunk);
+            return Ok(());
+        }
+        let later = (0..windows.count_ones() / 2).fold(windows, |later, _| later & (later - 1));
+        for half in [windows ^ later, later] {
+            self.add(chunk, half, half)?;
+            let mut piece = Vec::new();
+            self.sums.finish(chunk.counts_in_app(), &mut piece);
+            self.split(Chunk(&piece), bytes_max, out)?;
+        }
+        Ok(())
+    }
+
+    fn merge_app(&mut self, all: &Entries, entries: &[Entry], out: &mut Output<'_>) -> Result<(), Error> {
+        let app = all.key(&entries[0]).whole_app();
+        let (whole, labelled) = entries.split_at(entries.partition_point(|entry| all.key(entry) == app));
+        let counting = || labelled.iter().filter(|entry| all.chunk(entry).counts_in_app());
+        let count_in_app = routes_may_count_in_app(all, labelled)?;
+        if count_in_app || counting().next().is_none() {
+            self.merge_series(all, whole, false, out)?;
+        } else {
+            whole.iter().chain(counting()).try_for_each(|entry| self.add(all.chunk(entry), entry.windows, 0))?;
+            self.finish(app, false, out);
+        }
+        for series in labelled.chunk_by(|one, next| all.key(one) == all.key(next)) {
+            self.merge_series(all, series, count_in_app && all.chunk(&series[0]).counts_in_app(), out)?;
+        }
+        Ok(())
+    }
+
+    fn merge_series(
+        &mut self,
+        all: &Entries,
+        entries: &[Entry],
+        counts_in_app: bool,
+        out: &mut Output<'_>,
+    ) -> Result<(), Error> {
+        match entries {
+            [] => {}
+            [only] if only.windows == ALL_WINDOWS && all.chunk(only).counts_in_app() == counts_in_app => {
+                out(all.key(only), all.chunk(only));
+            }
+            [only] if only.windows == ALL_WINDOWS => {
+                self.chunk.clear();
+                all.chunk(only).copy_apart(&mut self.chunk);
+                out(all.key(only), Chunk(&self.chunk));
+            }
+            [first, ..] => {
+                let (mut seen, mut shared) = (0, 0);
+                if entries.iter().any(|entry| all.chunk(entry).has_summaries()) {
+                    for entry in entries {
+                        let windows = all.chunk(entry).windows()?;
+                        shared |= seen & windows;
+                        seen |= windows;
+                    }
+                }
+                entries.iter().try_for_each(|entry| self.add(all.chunk(entry), entry.windows, seen & !shared))?;
+                self.finish(all.key(first), counts_in_app, out);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds some windows of a chunk. Its summaries in the windows `alone`, which no other chunk has, are copied without decoding.
+    fn add(&mut self, chunk: Chunk<'_>, mut windows: WindowSet, alone: WindowSet) -> Result<(), Error> {
+        if windows & alone != 0 && chunk.has_summaries() {
+            chunk.summaries(|window, encoded| {
+                if (windows & alone) >> window & 1 == 1 {
+                    windows ^= 1 << window;
+                    self.sums.copied |= 1 << window;
+                    encoded.clone_into(&mut self.sums.copies[window]);
+                }
+            })?;
+        }
+        self.decoder.decode(chunk, windows, |window, cell| self.sums.add(window, cell))
+    }
+
+    fn finish(&mut self, key: SeriesKey<'_>, counts_in_app: bool, out: &mut Output<'_>) {
+        if self.sums.finish(counts_in_app, &mut self.chunk) {
+            out(key, Chunk(&self.chunk));
+        }
+    }
+}
+
+/// Returns whether all routes [count in the app](Chunk::counts_in_app), and the app is so quiet that its own minutes would list every event.
+fn routes_may_count_in_app(all: &Entries, labelled: &[Entry]) -> Result<bool, Error> {
+    let (mut windows, mut events) = (0, 0);
+    for entry in labelled {
+        if all.chunk(entry).counts_in_app() {
+            let (own_windows, own_events) = all.chunk(entry).size()?;
+            windows |= own_windows;
+            events += own_events;
+        } else if all.key(entry).is_route() {
+            return Ok(false);
+        }
+    }
+    Ok(events <= EXACT_VALUES_MAX * windows.count_ones() as usize)
+}
+
+impl WindowSums {
+    pub fn new(config: &SketchConfig) -> WindowSums {
+        let (sums, copies) = (std::array::from_fn(|_| CellSum::default()), std::array::from_fn(|_| Vec::new()));
+        WindowSums { config: config.clone(), sums, filled: 0, copies, copied: 0, encoder: Encoder::default() }
+    }
+
+    #[inline]
+    pub fn add(&mut self, window: usize, cell: CellView<'_>) {
+        self.filled |= 1 << window;
+        self.sums[window].add(cell, &self.config);
+    }
+
+    pub fn add_rollup(&mut self, window: usize, rollup: &Rollup) -> Option<()> {
+        self.sums.get_mut(window)?.add_rollup(rollup, &self.config)?;
+        self.filled |= 1 << window;
+        Some(())
+    }
+
+    /// Replaces the content of `out` by a chunk of the sums, and clears them. Returns false, and leaves `out`, if all are empty.
+    pub fn finish(&mut self, counts_in_app: bool, out: &mut Vec<u8>) -> bool {
+        let copied = std::mem::take(&mut self.copied);
+        let mut windows = std::mem::take(&mut self.filled) | copied;
+        while windows != 0 {
+            let window = windows.trailing_zeros() as usize;
+            windows &= windows - 1;
+            if copied >> window & 1 == 1 {
+                self.encoder.push_summary(window, &self.copies[window]);
+            } else {
+                self.encoder.push(window, self.sums[window].view(&self.config));
+                self.sums[window].clear();
+            }
+        }
+        let has_cells = !self.encoder.is_empty();
+        if has_cells {
+            self.encoder.finish(counts_in_app, out);
+        }
+        has_cells
+    }
+}

@@ -1,0 +1,226 @@
+//! The numbers of the events in a summary that have the same kind of outcome.
+
+use crate::domain::{BINS_MAX, EXACT_VALUES_MAX, ResponseTime, Rollup, Sketch, SketchConfig, Values};
+use crate::segment::sample::Sample;
+use std::ops::Range;
+
+/// The keys that bins can have. Real ones lie between -720 and 1,320 at the finest accuracy.
+pub(super) const KEYS: Range<i32> = -724..1324;
+const _: () = assert!(KEYS.end - KEYS.start == BINS_MAX as i32);
+
+/// Empty bins that are added beyond a new key, so that the next values seldom need more.
+const SPARE_BINS: i32 = 48;
+
+/// Count, sum, extremes and distribution. Sums wrap around only for crafted counts.
+#[derive(Debug, Default)]
+pub struct Lane {
+    pub count: u64,
+    pub late: u64,
+    /// The part of `count` that weights have added.
+    pub extrapolated: u64,
+    pub sum: u128,
+    pub min: u64,
+    pub max: u64,
+    /// All values in no order, unless `has_bins`.
+    pub exact: Vec<u64>,
+    pub has_bins: bool,
+    pub zeros: u64,
+    pub first_key: i32,
+    /// The counts of the bins from `first_key` on. There may be empty ones at both ends.
+    pub bins: Vec<u64>,
+}
+
+impl Lane {
+    /// Returns the numbers of a rollup, without its outcomes; `None` if it has impossible bins.
+    pub fn of(rollup: &Rollup) -> Option<Lane> {
+        let mut lane = Lane {
+            count: rollup.count(),
+            late: rollup.late(),
+            extrapolated: rollup.count() - rollup.events(),
+            sum: rollup.sum_ns(),
+            min: rollup.min().0,
+            max: rollup.max().0,
+            ..Lane::default()
+        };
+        match rollup.values() {
+            Values::Exact(values) => lane.exact.clone_from(values),
+            Values::Sketch(sketch) => {
+                lane.has_bins = true;
+                lane.zeros = sketch.zeros();
+                (lane.first_key, lane.bins) = sketch.counts();
+                if lane.first_key < KEYS.start || lane.first_key + lane.bins.len() as i32 > KEYS.end {
+                    return None;
+                }
+            }
+        }
+        Some(lane)
+    }
+
+    /// Removes a part of the values; `None` if it is not a part. With bins, the extremes stay those of the whole.
+    pub fn without(mut self, part: &Lane, config: &SketchConfig) -> Option<Lane> {
+        self.count = self.count.checked_sub(part.count)?;
+        self.late = self.late.checked_sub(part.late)?;
+        self.extrapolated = self.extrapolated.checked_sub(part.extrapolated)?;
+        self.sum = self.sum.checked_sub(part.sum)?;
+        if !self.has_bins {
+            for value in &part.exact {
+                let place = self.exact.iter().position(|own| own == value)?;
+                self.exact.remove(place);
+            }
+            self.min = *self.exact.iter().min()?;
+            self.max = *self.exact.iter().max()?;
+            return Some(self);
+        }
+        let exact = part.exact.iter().map(|value| (config.bin(ResponseTime(*value)), 1));
+        for (key, count) in exact.chain(part.filled_bins()) {
+            let bin = self.bin(key);
+            *bin = bin.checked_sub(count)?;
+        }
+        Some(self)
+    }
+
+    /// Returns a rollup without outcomes.
+    pub fn to_rollup(&self) -> Rollup {
+        let values = if self.has_bins {
+            Values::Sketch(Sketch::of_counts(self.zeros, self.first_key, &self.bins))
+        } else {
+            let mut values = self.exact.clone();
+            values.sort_unstable();
+            Values::Exact(values)
+        };
+        let extremes = (ResponseTime(self.min), ResponseTime(self.max));
+        Rollup::of_numbers([self.count, self.late, self.extrapolated], self.sum, extremes, values)
+    }
+
+    /// Adds samples that have the same tag. There must be at least one.
+    #[inline]
+    pub fn add_samples(&mut self, samples: &[Sample], config: &SketchConfig) {
+        self.make_room(samples.len() as u64, config);
+        self.late += if samples[0].is_late() { samples.len() as u64 } else { 0 };
+        let values = samples.iter().map(|sample| sample.value);
+        let (min, max) = values.clone().fold((u64::MAX, 0), |(min, max), value| (min.min(value), max.max(value)));
+        self.sum += values.clone().map(u128::from).sum::<u128>();
+        self.min = self.min.min(min);
+        self.max = self.max.max(max);
+        let keys = [min, max].map(|value| config.bin(ResponseTime(value)));
+        let (true, [Some(first), Some(last)]) = (self.has_bins, keys) else {
+            return values.for_each(|value| self.add_value(value, config));
+        };
+        // With room for both extremes, the loop only counts.
+        self.bin(Some(first));
+        self.bin(Some(last));
+        let (first_key, bins) = (self.first_key, &mut self.bins[..]);
+        values
+            .filter_map(|value| config.bin(ResponseTime(value)))
+            .for_each(|key| bins[(key - first_key) as usize] += 1);
+    }
+
+    pub fn merge(&mut self, other: &Lane, config: &SketchConfig) {
+        if other.count == 0 {
+            return;
+        }
+        self.make_room(other.count, config);
+        self.late = self.late.wrapping_add(other.late);
+        self.extrapolated = self.extrapolated.wrapping_add(other.extrapolated);
+        self.sum = self.sum.wrapping_add(other.sum);
+        self.min = self.min.min(other.min);
+        self.max = self.max.max(other.max);
+        if !other.has_bins {
+            return other.exact.iter().for_each(|value| self.add_value(*value, config));
+        }
+        self.convert_to_bins(config);
+        self.zeros = self.zeros.wrapping_add(other.zeros);
+        let (first_key, counts) = other.trimmed_bins();
+        if !counts.is_empty() {
+            self.cover(first_key..first_key + counts.len() as i32);
+            let own = &mut self.bins[(first_key - self.first_key) as usize..];
+            own.iter_mut().zip(counts).for_each(|(own, count)| *own = own.wrapping_add(*count));
+        }
+    }
+
+    /// Returns the bins from the first to the last one with values, and the key of the first.
+    pub fn trimmed_bins(&self) -> (i32, &[u64]) {
+        let start = self.bins.iter().position(|count| *count > 0).unwrap_or(0);
+        let end = self.bins.iter().rposition(|count| *count > 0).map_or(0, |last| last + 1);
+        (self.first_key + start as i32, &self.bins[start..end])
+    }
+
+    /// Returns the bins that have values, with their counts. The key of zeros is `None`.
+    pub fn filled_bins(&self) -> impl Iterator<Item = (Option<i32>, u64)> {
+        let bins = (self.first_key..).map(Some).zip(self.bins.iter().copied());
+        std::iter::once((None, self.zeros)).chain(bins).filter(|(_, count)| *count > 0)
+    }
+
+    pub fn clear(&mut self) {
+        self.exact.clear();
+        self.bins.clear();
+        *self =
+            Lane { exact: std::mem::take(&mut self.exact), bins: std::mem::take(&mut self.bins), ..Lane::default() };
+    }
+
+    /// Returns whether the numbers agree with each other.
+    pub fn is_valid(&self) -> bool {
+        let values = match self.has_bins {
+            true => self.bins.iter().fold(self.zeros, |sum, count| sum.saturating_add(*count)),
+            false => self.exact.len().min(EXACT_VALUES_MAX) as u64,
+        };
+        let sums = u128::from(self.min) * u128::from(self.count)..=u128::from(self.max) * u128::from(self.count);
+        values == self.count
+            && self.late <= self.count
+            && self.extrapolated < self.count.max(1)
+            && self.max <= ResponseTime::MAX.0
+            && sums.contains(&self.sum)
+    }
+
+    /// Counts values that are about to be added.
+    #[inline]
+    fn make_room(&mut self, count: u64, config: &SketchConfig) {
+        if self.count == 0 {
+            self.min = u64::MAX;
+        }
+        self.count = self.count.wrapping_add(count);
+        if !self.has_bins && self.count > EXACT_VALUES_MAX as u64 {
+            self.convert_to_bins(config);
+        }
+    }
+
+    #[inline]
+    fn add_value(&mut self, value: u64, config: &SketchConfig) {
+        if self.has_bins {
+            *self.bin(config.bin(ResponseTime(value))) += 1;
+        } else {
+            self.exact.push(value);
+        }
+    }
+
+    fn convert_to_bins(&mut self, config: &SketchConfig) {
+        self.has_bins = true;
+        while let Some(value) = self.exact.pop() {
+            self.add_value(value, config);
+        }
+    }
+
+    #[inline]
+    fn bin(&mut self, key: Option<i32>) -> &mut u64 {
+        let Some(key) = key else { return &mut self.zeros };
+        // A key below the first one becomes a large index.
+        if (key - self.first_key).cast_unsigned() as usize >= self.bins.len() {
+            self.cover(key - SPARE_BINS..key + SPARE_BINS);
+        }
+        &mut self.bins[(key - self.first_key) as usize]
+    }
+
+    /// Adds empty bins, so that each of these keys has one.
+    #[inline(never)]
+    fn cover(&mut self, keys: Range<i32>) {
+        if self.bins.is_empty() {
+            self.first_key = keys.start;
+        }
+        if keys.start < self.first_key {
+            self.bins.splice(..0, std::iter::repeat_n(0, (self.first_key - keys.start) as usize));
+            self.first_key = keys.start;
+        }
+        let width = usize::try_from(keys.end - self.first_key).unwrap_or(0);
+        self.bins.resize(width.max(self.bins.len()), 0);
+    }
+}

@@ -1,0 +1,42 @@
+//! What only released programs need. New code must not call it.
+
+pub mod decoded;
+
+use crate::{Error, Exporter, PartitionState, Reader, SeriesLayout, Store};
+use hourmark_model::format::{ScanSelection, StoredScan, StoredSeries};
+
+impl Reader {
+    /// Returns a page of a scan of whole apps. It is the released form of [`Reader::series`].
+    pub fn scan(&self, selection: &ScanSelection) -> Result<StoredScan, Error> {
+        let StoredSeries { at, page } = self.series(&selection.into())?;
+        Ok(StoredScan { at, scanned: page.into() })
+    }
+}
+
+impl PartitionState {
+    /// Captures the state as of `consumed`, and exports its routes and minutes as rollups. `partitions`: how many the cluster has.
+    /// [`Error::Busy`] during a restore. Blocks.
+    pub fn export(&self, partitions: u16) -> Result<Exporter, Error> {
+        self.export_as(partitions, SeriesLayout::Rollups)
+    }
+
+    /// The released name of [`PartitionState::flush`].
+    #[doc(hidden)]
+    pub async fn write_out(&self) -> Result<(), Error> {
+        self.flush().await
+    }
+}
+
+impl Store {
+    /// The released name of [`Store::flush`].
+    #[doc(hidden)]
+    pub async fn write_out(&self) -> Result<usize, Error> {
+        self.flush().await
+    }
+
+    /// The released name of [`Store::request_flush`].
+    #[doc(hidden)]
+    pub fn request_write_out(&self) {
+        self.request_flush();
+    }
+}

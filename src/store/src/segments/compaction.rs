@@ -1,0 +1,123 @@
+//! Merges the files of a bucket in the background, so that reads open few of them, and rewrites files that have erased data.
+//!
+//! A compaction only changes the list in memory. The next flush makes that durable; after a crash before it, the old files still count.
+
+use super::list::{Buckets, Listed};
+use super::merge::MergeToFile;
+use crate::error::Error;
+use crate::state::{Condition, PartitionState};
+use hourmark_model::domain::Hour;
+use hourmark_model::segment::Bucket;
+use std::cmp::Reverse;
+use std::io;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// While a bucket gets events, this many files are merged at least, the largest of them no larger than the others together. An event is then
+/// rewritten about three times in an hour of flushes every minute.
+const ACTIVE_FILES_MIN: usize = 4;
+
+/// Afterwards, all files are merged, except one that is this many times as large as the smaller ones together. So a few late events do not
+/// cause a large file to be rewritten.
+const SETTLED_RATIO: u64 = 4;
+
+/// Segments of one bucket that are to be merged.
+type Job = (Bucket, Vec<Listed>);
+
+impl PartitionState {
+    /// Does all compactions that are due, and removes the files that are no longer needed.
+    pub(crate) async fn compact_segments(&self) -> Result<(), Error> {
+        self.merge_while(next_compaction).await?;
+        if !self.shared.lock().segments.removable().is_empty() {
+            self.remove_unlisted().await?;
+        }
+        Ok(())
+    }
+
+    /// Removes what the tombstone at `offset` hides from all files; durable on return. Returns false if old files are still being read.
+    pub(crate) async fn sweep_segments(&self, offset: u64) -> Result<bool, Error> {
+        // The flush that made the tombstone durable has applied it to all segments that are not files.
+        let is_affected =
+            |listed: &&Listed| listed.is_file() && listed.tombstones.iter().any(|tombstone| tombstone.offset == offset);
+        let next = |buckets: &Buckets, _| {
+            buckets.iter().find_map(|(bucket, all)| Some((*bucket, vec![all.iter().find(is_affected)?.clone()])))
+        };
+        self.merge_while(next).await?;
+        let has_retired = {
+            // A flush in progress may have taken retired files, and can still fail.
+            let _flushed = self.shared.writing.lock().await;
+            self.shared.lock().segments.has_retired()
+        };
+        if has_retired {
+            self.flush().await?;
+        }
+        self.remove_unlisted().await
+    }
+
+    async fn remove_unlisted(&self) -> Result<bool, Error> {
+        let (shared, exclusive) = (Arc::clone(&self.shared), Arc::clone(&self.shared.writing).lock_owned().await);
+        let remove = move || {
+            let _exclusive = exclusive;
+            shared.remove_unlisted()
+        };
+        Ok(self.shared.environment.tasks.blocking(remove).await?)
+    }
+
+    /// Merges segments as long as `next` chooses some. It gets the list and the current hour.
+    async fn merge_while(&self, next: impl Fn(&Buckets, Hour) -> Option<Job>) -> Result<(), Error> {
+        loop {
+            let _turn = self.shared.compacting.lock().await;
+            let (generation, buckets, running) = {
+                let inner = self.shared.lock();
+                (inner.generation, Arc::clone(inner.segments.buckets()), inner.summary.running_hour())
+            };
+            let Some(job) = next(&buckets, running) else { return Ok(()) };
+            drop(buckets);
+            self.merge(job).await.inspect_err(|error| self.shared.report(generation, error))?;
+        }
+    }
+
+    async fn merge(&self, (bucket, inputs): Job) -> Result<(), Error> {
+        let (shared, tasks) = (&self.shared, &self.shared.environment.tasks);
+        let bytes: u64 = inputs.iter().map(|input| input.segment.bytes()).sum();
+        let disk = Arc::clone(&shared.environment.disk);
+        // The log needs the last free bytes more.
+        if tasks.blocking(move || disk.usage()).await?.free_bytes < 2 * bytes {
+            return Err(Error::Rows(io::ErrorKind::StorageFull.into()));
+        }
+        let mut merge = MergeToFile::new(&shared.files, bucket, &inputs, &shared.sketch);
+        loop {
+            if shared.lock().condition != Condition::Sound {
+                return Err(Error::Closed);
+            }
+            let step = move || merge.step().map(|has_read| (merge, has_read));
+            let has_read;
+            (merge, has_read) = tasks.background(step).await?;
+            if !has_read {
+                break;
+            }
+        }
+        let merged = tasks.blocking(move || Ok::<_, Error>(merge.complete()?.finish()?)).await?;
+        let mut inner = shared.lock();
+        inner.segments.replace(bucket, &inputs, merged.map(Arc::new));
+        inner.behind_since.get_or_insert_with(Instant::now);
+        tracing::debug!(partition = shared.id.0, ?bucket, files = inputs.len(), bytes, "merged segments");
+        Ok(())
+    }
+}
+
+/// Chooses the smallest merge that is due. A large one must not delay it, because reads pay for each file.
+fn next_compaction(buckets: &Buckets, running: Hour) -> Option<Job> {
+    let due = buckets.iter().filter(|(_, all)| all.len() > 1).filter_map(|(bucket, all)| {
+        let is_active = bucket.hours().end > running || all.iter().any(Listed::is_run);
+        let (ratio, files_min) = if is_active { (1, ACTIVE_FILES_MIN) } else { (SETTLED_RATIO, 2) };
+        let mut files: Vec<&Listed> = all.iter().filter(|listed| listed.is_file()).collect();
+        files.sort_by_key(|file| Reverse(file.segment.bytes()));
+        let bytes = |files: &[&Listed]| files.iter().map(|file| file.segment.bytes()).sum::<u64>();
+        let first =
+            (0..files.len()).find(|place| files[*place].segment.bytes() <= ratio * bytes(&files[place + 1..]))?;
+        let inputs = Some(&files[first..]).filter(|inputs| inputs.len() >= files_min)?;
+        Some((bytes(inputs), (*bucket, inputs.iter().copied().cloned().collect())))
+    });
+    due.min_by_key(|(bytes, _)| *bytes).map(|(_, job)| job)
+}

@@ -1,0 +1,142 @@
+//! Positions in segments. All calls block.
+
+use super::list::{Buckets, Listed};
+use crate::error::Error;
+use hourmark_model::domain::AppId;
+use hourmark_model::format;
+use hourmark_model::segment::{Bucket, Chunk, PageReader, SeriesKey, WindowSet};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+/// A position in one segment. Seeking forward is cheap, and reads each page at most once.
+pub struct Cursor {
+    bucket: Bucket,
+    listed: Listed,
+    page: usize,
+    /// `None` before the first seek, and at the end.
+    reader: Option<PageReader>,
+    /// No entry lies between this key and the position. `None` before the first seek.
+    passed: Option<Vec<u8>>,
+}
+
+/// Cursors in all segments of one version of the list. They are opened when their bucket is first needed.
+pub struct Cursors {
+    buckets: Arc<Buckets>,
+    open: BTreeMap<Bucket, Vec<Cursor>>,
+}
+
+/// Is called with the key and the chunk of an entry, and with those of the wanted windows that are not erased.
+pub type Visit<'a> = dyn FnMut(SeriesKey<'_>, Chunk<'_>, WindowSet) -> Result<(), format::Error> + 'a;
+
+impl Cursor {
+    /// Returns one that has no position yet.
+    pub fn new(bucket: Bucket, listed: Listed) -> Cursor {
+        Cursor { bucket, listed, page: 0, reader: None, passed: None }
+    }
+
+    /// Returns the entry at its position; `None` at the end.
+    #[inline]
+    pub fn entry(&self) -> Option<(SeriesKey<'_>, Chunk<'_>)> {
+        self.reader.as_ref().map(|reader| (reader.key(), reader.chunk()))
+    }
+
+    /// Returns the erased windows of an app.
+    #[inline]
+    pub fn erased(&self, app: &str) -> WindowSet {
+        self.listed.erased(self.bucket, app)
+    }
+
+    /// Moves to the first entry whose key is not below `key`.
+    pub fn seek(&mut self, key: &[u8]) -> Result<(), Error> {
+        let segment = &self.listed.segment;
+        let is_ahead = self.passed.as_deref().is_some_and(|passed| passed < key);
+        if !is_ahead || (self.reader.is_some() && segment.first_key(self.page + 1).is_some_and(|next| next <= key)) {
+            self.open_page(segment.page_of(key))?;
+            self.passed = Some(if self.page == 0 { Vec::new() } else { self.key().to_vec() });
+        }
+        while self.reader.is_some() && self.key() < key {
+            self.advance()?;
+        }
+        Ok(())
+    }
+
+    /// Moves to the next entry.
+    #[inline]
+    pub fn advance(&mut self) -> Result<(), Error> {
+        let (Some(reader), Some(passed)) = (&mut self.reader, &mut self.passed) else { return Ok(()) };
+        passed.clear();
+        passed.extend_from_slice(reader.key().0);
+        match reader.advance() {
+            Ok(true) => Ok(()),
+            Ok(false) => self.open_page(self.page + 1),
+            Err(error) => Err(self.damaged(error)),
+        }
+    }
+
+    /// Returns whether its segment is a run.
+    pub fn is_run(&self) -> bool {
+        self.listed.is_run()
+    }
+
+    /// Returns the error for a chunk of its segment that cannot be read.
+    pub fn damaged(&self, error: impl Display) -> Error {
+        self.listed.segment.damaged(error)
+    }
+
+    fn key(&self) -> &[u8] {
+        self.reader.as_ref().map_or(&[], |reader| reader.key().0)
+    }
+
+    fn open_page(&mut self, page: usize) -> Result<(), Error> {
+        let segment = &self.listed.segment;
+        // After an error, the next seek has to begin again.
+        let reader = (page < segment.pages()).then(|| segment.read(page)).transpose();
+        self.reader = reader.inspect_err(|_| self.passed = None)?;
+        self.page = page;
+        Ok(())
+    }
+}
+
+impl Cursors {
+    /// Returns cursors in these segments.
+    pub fn new(buckets: Arc<Buckets>) -> Cursors {
+        Cursors { buckets, open: BTreeMap::new() }
+    }
+
+    /// Returns whether a bucket has segments.
+    pub fn has(&self, bucket: Bucket) -> bool {
+        self.buckets.contains_key(&bucket)
+    }
+
+    /// Returns the cursors in the segments of a bucket.
+    pub fn of(&mut self, bucket: Bucket) -> &mut [Cursor] {
+        let Some(all) = self.buckets.get(&bucket) else { return &mut [] };
+        self.open
+            .entry(bucket)
+            .or_insert_with(|| all.iter().map(|listed| Cursor::new(bucket, listed.clone())).collect())
+    }
+
+    /// Visits the entries of an app from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
+    pub fn visit(
+        &mut self,
+        (bucket, windows): (Bucket, WindowSet),
+        app: &AppId,
+        from: &[u8],
+        is_wanted: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
+        each: &mut Visit<'_>,
+    ) -> Result<(), Error> {
+        for cursor in self.of(bucket) {
+            let windows = windows & !cursor.erased(app.as_str());
+            if windows == 0 {
+                continue;
+            }
+            cursor.seek(from)?;
+            while let Some((key, chunk)) = cursor.entry().filter(|(key, chunk)| is_wanted(*key, *chunk)) {
+                each(key, chunk, windows).map_err(|error| cursor.damaged(error))?;
+                cursor.advance()?;
+            }
+        }
+        Ok(())
+    }
+}

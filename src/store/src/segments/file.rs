@@ -1,0 +1,322 @@
+//! A segment: the pages of one bucket, in a file, in a row or in memory. All calls block.
+//!
+//! The file `segments/<partition>-<number>.segment` has the pages, an index, and the length of the index (4 bytes, little endian). The index
+//! is a sealed layout (version 1, CRC32C) of:
+//!
+//! | field | size | meaning |
+//! |---|---|---|
+//! | bucket | 5 | see [`Bucket::to_bytes`] |
+//! | number | varint | as in the name of the file |
+//! | pages | the rest | for each page its length (varint) and its first key (length, bytes) |
+
+use crate::error::Error;
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use cluster_base::environment::{Access, Disk, File};
+use hourmark_model::format;
+use hourmark_model::format::codec::{self, put_bytes, put_varint};
+use hourmark_model::segment::{Bucket, Chunk, PageReader, PageWriter, SeriesKey};
+use std::fmt::Display;
+use std::io::{self, IoSlice};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The directory of the segments, in the node's data directory.
+pub const SEGMENTS_DIRECTORY: &str = "segments";
+
+const LAYOUT: &str = "index of a segment";
+const VERSION: u8 = 1;
+const TRAILER_BYTES: u64 = 4;
+
+/// Up to this size, one block of a disk, a flush keeps the routes of a day in the row that lists them. An import of a sparse history would
+/// otherwise create and sync a file for each of thousands of days. Minutes need no such rule, because they reach back only a few days.
+const ROW_BYTES_MAX: usize = 4 << 10;
+
+/// The first key of each page, and where the page ends.
+type Index = Vec<(Box<[u8]>, u64)>;
+
+/// The segment files of a partition. Cheap to clone.
+#[derive(Clone)]
+pub struct Files {
+    disk: Arc<dyn Disk>,
+    partition: PartitionId,
+    next_number: Arc<AtomicU64>,
+}
+
+/// The pages of one bucket, with ascending keys.
+pub struct Segment {
+    files: Files,
+    index: Index,
+    location: Location,
+}
+
+/// Where the pages of a segment are.
+pub enum Location {
+    /// In memory, as a checkpoint has brought them.
+    Run(Vec<Bytes>),
+    /// In memory, and in the row of their bucket.
+    Row(Vec<Bytes>),
+    /// A file is opened for each read, because a long history has more files than a process may keep open.
+    File(u64),
+}
+
+/// Writes a file. If it is dropped before it has finished, the file is removed.
+pub struct SegmentWriter {
+    files: Files,
+    bucket: Bucket,
+    pages: PageWriter,
+    index: Index,
+    /// Created with the first page.
+    file: Option<(u64, Box<dyn File>)>,
+}
+
+impl Files {
+    /// Returns those of a partition, and the numbers of the files that exist.
+    pub fn open(disk: &Arc<dyn Disk>, partition: PartitionId) -> io::Result<(Files, Vec<u64>)> {
+        let prefix = format!("{}-", partition.0);
+        let number_of = |name: &String| name.strip_prefix(&prefix)?.strip_suffix(".segment")?.parse::<u64>().ok();
+        let numbers: Vec<u64> = disk.list(Path::new(SEGMENTS_DIRECTORY))?.iter().filter_map(number_of).collect();
+        let next_number = Arc::new(AtomicU64::new(numbers.iter().max().map_or(1, |last| last.saturating_add(1))));
+        Ok((Files { disk: Arc::clone(disk), partition, next_number }, numbers))
+    }
+
+    /// Reads the index of a file.
+    pub fn load(&self, bucket: Bucket, number: u64) -> Result<Segment, Error> {
+        let length = self.reading(number, |file| file.len())?;
+        let trailer_at = length.checked_sub(TRAILER_BYTES).ok_or_else(|| self.damaged(number, "it is truncated"))?;
+        let trailer = self.read(number, trailer_at, length)?;
+        let index_bytes = u32::from_le_bytes(*trailer.first_chunk().expect("the trailer was read"));
+        let index_at = trailer_at.checked_sub(index_bytes.into());
+        let index_at = index_at.ok_or_else(|| self.damaged(number, "it has no index"))?;
+        let index = decode_index(&self.read(number, index_at, trailer_at)?, bucket, number, index_at);
+        let index = index.map_err(|error| self.damaged(number, error))?;
+        Ok(Segment { files: self.clone(), index, location: Location::File(number) })
+    }
+
+    /// Returns a run of checked pages.
+    pub fn run(&self, pages: Vec<Bytes>) -> Segment {
+        Segment { files: self.clone(), index: index_of(&pages), location: Location::Run(pages) }
+    }
+
+    /// Returns a segment of checked pages that is stored in its bucket's row.
+    pub fn in_row(&self, pages: Vec<Bytes>) -> Segment {
+        Segment { files: self.clone(), index: index_of(&pages), location: Location::Row(pages) }
+    }
+
+    /// Returns a file that no list has, so that it can be removed like any other.
+    pub fn unlisted(&self, number: u64) -> Segment {
+        Segment { files: self.clone(), index: Vec::new(), location: Location::File(number) }
+    }
+
+    /// Begins a file.
+    pub fn writer(&self, bucket: Bucket) -> SegmentWriter {
+        SegmentWriter { files: self.clone(), bucket, pages: PageWriter::default(), index: Vec::new(), file: None }
+    }
+
+    /// Removes a file, if it exists.
+    pub fn remove(&self, number: u64) -> io::Result<()> {
+        match self.disk.remove(&self.path(number)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Makes the names of new files and the removal of others durable. An error is fatal, even if the disk is full.
+    pub fn sync(&self) -> io::Result<()> {
+        self.disk.sync_directory(Path::new(SEGMENTS_DIRECTORY)).map_err(fatal)
+    }
+
+    fn create(&self) -> io::Result<(u64, Box<dyn File>)> {
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        self.disk.create(&self.path(number), Access::Cached).map(|file| (number, file))
+    }
+
+    fn read(&self, number: u64, start: u64, end: u64) -> Result<Vec<u8>, Error> {
+        let mut bytes = vec![0; (end - start) as usize];
+        self.reading(number, |file| file.read_at(&mut bytes, start))?;
+        Ok(bytes)
+    }
+
+    fn reading<T>(&self, number: u64, read: impl FnOnce(&dyn File) -> io::Result<T>) -> Result<T, Error> {
+        let file = self.disk.open(&self.path(number), Access::Cached);
+        file.and_then(|file| read(&*file)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => self.damaged(number, "it is missing"),
+            io::ErrorKind::UnexpectedEof => self.damaged(number, "it is truncated"),
+            _ => Error::Rows(error),
+        })
+    }
+
+    fn damaged(&self, number: u64, source: impl Display) -> Error {
+        Error::Damaged { partition: self.partition, what: format!("file {}: {source}", self.path(number).display()) }
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        Path::new(SEGMENTS_DIRECTORY).join(format!("{}-{number}.segment", self.partition.0))
+    }
+}
+
+/// Creates the directory of the segments; durable on return.
+pub fn create_directory(disk: &dyn Disk) -> io::Result<()> {
+    disk.create_directory(Path::new(SEGMENTS_DIRECTORY))?;
+    disk.sync_directory(Path::new(""))
+}
+
+impl Segment {
+    /// Returns where its pages are.
+    pub fn location(&self) -> &Location {
+        &self.location
+    }
+
+    /// Returns the number of its file, if it has one.
+    pub fn number(&self) -> Option<u64> {
+        if let Location::File(number) = self.location { Some(number) } else { None }
+    }
+
+    /// Returns the size of its pages.
+    pub fn bytes(&self) -> u64 {
+        self.index.last().map_or(0, |(_, end)| *end)
+    }
+
+    /// Returns the number of its pages.
+    pub fn pages(&self) -> usize {
+        self.index.len()
+    }
+
+    /// Returns the key that a page begins with; `None` after the last page.
+    #[inline]
+    pub fn first_key(&self, page: usize) -> Option<&[u8]> {
+        self.index.get(page).map(|(key, _)| &**key)
+    }
+
+    /// Returns the page that has a key, if any has it.
+    pub fn page_of(&self, key: &[u8]) -> usize {
+        self.index.partition_point(|(first, _)| **first <= *key).saturating_sub(1)
+    }
+
+    /// Reads and checks a page.
+    pub fn read(&self, page: usize) -> Result<PageReader, Error> {
+        let start = page.checked_sub(1).map_or(0, |before| self.index[before].1);
+        let bytes = match &self.location {
+            Location::Run(pages) | Location::Row(pages) => pages[page].clone(),
+            Location::File(number) => self.files.read(*number, start, self.index[page].1)?.into(),
+        };
+        let reader = PageReader::new(bytes).map_err(|error| self.damaged(error))?;
+        if Some(reader.key().0) == self.first_key(page) { Ok(reader) } else { Err(self.damaged("a page is misplaced")) }
+    }
+
+    /// Returns the error for bytes of it that cannot be read.
+    pub fn damaged(&self, source: impl Display) -> Error {
+        match self.location {
+            Location::File(number) => self.files.damaged(number, source),
+            Location::Row(_) => Error::Damaged { partition: self.files.partition, what: format!("routes: {source}") },
+            Location::Run(_) => Error::Broken { partition: self.files.partition, what: format!("a run: {source}") },
+        }
+    }
+}
+
+impl SegmentWriter {
+    /// Adds an entry after all others.
+    pub fn push(&mut self, key: SeriesKey<'_>, chunk: Chunk<'_>) {
+        self.pages.push(key, chunk);
+    }
+
+    /// Writes the pages that are full, to free their memory.
+    pub fn write_full(&mut self) -> io::Result<()> {
+        let pages = self.pages.take_full();
+        self.write(&pages)
+    }
+
+    /// Like [`SegmentWriter::finish`], but the routes of a small day get no file.
+    pub fn finish_in_row_if_small(mut self) -> io::Result<Option<Segment>> {
+        let pages = self.pages.take_all();
+        let is_small = self.file.is_none() && (1..=ROW_BYTES_MAX).contains(&pages.iter().map(Bytes::len).sum());
+        if is_small && matches!(self.bucket, Bucket::Day(_)) {
+            return Ok(Some(self.files.in_row(pages)));
+        }
+        self.write(&pages)?;
+        self.finish()
+    }
+
+    /// Writes the rest and syncs the file, but not its name. Returns `None` if there are no entries.
+    pub fn finish(mut self) -> io::Result<Option<Segment>> {
+        let pages = self.pages.take_all();
+        self.write(&pages)?;
+        let Some((number, file)) = &self.file else { return Ok(None) };
+        let index = encode_index(&self.index, self.bucket, *number);
+        let trailer = u32::try_from(index.len()).expect("an index is far smaller than its pages").to_le_bytes();
+        file.write_at(&mut [IoSlice::new(&index), IoSlice::new(&trailer)], self.end())?;
+        file.sync().map_err(fatal)?;
+        let location = Location::File(*number);
+        self.file = None;
+        Ok(Some(Segment { files: self.files.clone(), index: std::mem::take(&mut self.index), location }))
+    }
+
+    fn write(&mut self, pages: &[Bytes]) -> io::Result<()> {
+        if pages.is_empty() {
+            return Ok(());
+        }
+        if self.file.is_none() {
+            self.file = Some(self.files.create()?);
+        }
+        let (_, file) = self.file.as_ref().expect("it was just created");
+        file.write_at(&mut [IoSlice::new(&pages.concat())], self.end())?;
+        pages.iter().for_each(|page| add_to_index(&mut self.index, page));
+        Ok(())
+    }
+
+    fn end(&self) -> u64 {
+        self.index.last().map_or(0, |(_, end)| *end)
+    }
+}
+
+impl Drop for SegmentWriter {
+    fn drop(&mut self) {
+        if let Some((number, _)) = self.file.take() {
+            // If this fails, the next start finds that no list has the file.
+            let _ = self.files.remove(number);
+        }
+    }
+}
+
+fn index_of(pages: &[Bytes]) -> Index {
+    let mut index = Vec::with_capacity(pages.len());
+    pages.iter().for_each(|page| add_to_index(&mut index, page));
+    index
+}
+
+fn add_to_index(index: &mut Index, page: &Bytes) {
+    let first = PageReader::new(page.clone()).expect("the page was written or checked here");
+    index.push((first.key().0.into(), index.last().map_or(0, |(_, end)| *end) + page.len() as u64));
+}
+
+fn encode_index(index: &[(Box<[u8]>, u64)], bucket: Bucket, number: u64) -> Bytes {
+    let mut out = codec::begin(VERSION);
+    out.extend_from_slice(&bucket.to_bytes());
+    put_varint(&mut out, number.into());
+    let mut start = 0;
+    for (key, end) in index {
+        put_varint(&mut out, (end - start).into());
+        put_bytes(&mut out, key);
+        start = *end;
+    }
+    codec::seal(out)
+}
+
+fn decode_index(bytes: &[u8], bucket: Bucket, number: u64, pages_end: u64) -> Result<Index, format::Error> {
+    let mut reader = codec::open(LAYOUT, VERSION, bytes)?;
+    if reader.take(Bucket::BYTES)? != bucket.to_bytes() || reader.varint()? != number {
+        return Err(reader.invalid("name"));
+    }
+    let (mut index, mut end) = (Vec::new(), 0u64);
+    while reader.remaining() > 0 {
+        end = end.saturating_add(reader.varint()?);
+        index.push((reader.bytes()?.into(), end));
+    }
+    if end == pages_end { Ok(index) } else { Err(reader.invalid("length")) }
+}
+
+/// A repeated sync may succeed although data was lost, so its error must not look like one that passes.
+fn fatal(error: io::Error) -> io::Error {
+    if cluster_base::environment::has_too_many_files(&error) { error } else { io::Error::other(error) }
+}

@@ -1,0 +1,193 @@
+//! Which segments a partition has, and which files it no longer needs. Pure.
+//!
+//! A file that leaves the list is *retired*: the row store may still list it. After the next flush it is *unlisted*, and can be removed
+//! when its last reader is done.
+
+use super::file::{Location, Segment};
+use crate::delete::tombstones::Tombstone;
+use cluster_base::planted;
+use hourmark_model::domain::Hour;
+use hourmark_model::segment::{Bucket, WindowSet};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The segments of each bucket that has any.
+pub type Buckets = BTreeMap<Bucket, Vec<Listed>>;
+
+/// A segment, with the erasures that came after its events.
+#[derive(Clone)]
+pub struct Listed {
+    /// The segment.
+    pub segment: Arc<Segment>,
+    /// What they hide is still in it.
+    pub tombstones: Vec<Arc<Tombstone>>,
+}
+
+/// The segments as of `consumed`.
+#[derive(Default)]
+pub struct SegmentList {
+    /// Readers keep a version for as long as they need it.
+    buckets: Arc<Buckets>,
+    /// The buckets whose row is outdated.
+    changed: BTreeSet<Bucket>,
+    /// The size of the runs that no flush has taken yet.
+    run_bytes: usize,
+    retired: Vec<Arc<Segment>>,
+    unlisted: Vec<Arc<Segment>>,
+}
+
+/// What a flush has to make durable.
+#[derive(Default)]
+pub struct ListChanges {
+    /// The buckets that have changed, with all their segments.
+    pub buckets: Buckets,
+    retired: Vec<Arc<Segment>>,
+}
+
+impl Listed {
+    /// Returns a segment of which nothing is erased.
+    pub fn new(segment: Segment) -> Listed {
+        Listed { segment: Arc::new(segment), tombstones: Vec::new() }
+    }
+
+    /// Returns whether no flush has merged it yet.
+    pub fn is_run(&self) -> bool {
+        matches!(self.segment.location(), Location::Run(_))
+    }
+
+    /// Returns whether it has a file of its own.
+    pub fn is_file(&self) -> bool {
+        matches!(self.segment.location(), Location::File(_))
+    }
+
+    /// Returns the erased windows of an app.
+    pub fn erased(&self, bucket: Bucket, app: &str) -> WindowSet {
+        let erased_by = |tombstone: &Arc<Tombstone>| bucket.windows_of(|hour| tombstone.selection.contains(app, hour));
+        self.tombstones.iter().map(erased_by).fold(0, |all, windows| all | windows)
+    }
+}
+
+impl SegmentList {
+    /// Returns the list that the row store has. `others`: further files, which the next flush makes unnecessary.
+    pub fn new(buckets: Buckets, others: Vec<Segment>) -> SegmentList {
+        let retired = others.into_iter().map(Arc::new).collect();
+        SegmentList { buckets: Arc::new(buckets), retired, ..SegmentList::default() }
+    }
+
+    /// Returns the current version.
+    pub fn buckets(&self) -> &Arc<Buckets> {
+        &self.buckets
+    }
+
+    /// Returns the size of a bucket's segments. Of its runs only the largest counts, because a flush merges them, and minutes must not
+    /// expire for bytes that never reach the disk.
+    pub fn bytes(&self, bucket: Bucket) -> u64 {
+        let all = self.buckets.get(&bucket).into_iter().flatten();
+        let largest_run = all.clone().filter(|listed| listed.is_run()).map(|run| run.segment.bytes()).max();
+        largest_run.unwrap_or(0)
+            + all.filter(|listed| !listed.is_run()).map(|listed| listed.segment.bytes()).sum::<u64>()
+    }
+
+    /// Returns the size of the runs that wait for a flush.
+    pub fn run_bytes(&self) -> usize {
+        self.run_bytes
+    }
+
+    /// Returns whether some files wait for a flush before they can be removed.
+    pub fn has_retired(&self) -> bool {
+        !self.retired.is_empty()
+    }
+
+    /// Adds a run.
+    pub fn add(&mut self, bucket: Bucket, run: Segment) {
+        self.run_bytes += run.bytes() as usize;
+        self.change(bucket, |all| all.push(Listed::new(run)));
+    }
+
+    /// Attaches a tombstone to all segments of a bucket.
+    pub fn erase(&mut self, bucket: Bucket, tombstone: &Arc<Tombstone>) {
+        if planted::has("forgets-tombstones") {
+            return;
+        }
+        self.change(bucket, |all| all.iter_mut().for_each(|listed| listed.tombstones.push(Arc::clone(tombstone))));
+    }
+
+    /// Drops the minutes of the hours before `first`.
+    pub fn expire_minutes(&mut self, first: Hour) {
+        while let Some((&bucket, _)) = self.buckets.range(Bucket::Minutes(Hour(0))..Bucket::Minutes(first)).next() {
+            let expired = self.change(bucket, std::mem::take);
+            self.retired.extend(expired.into_iter().filter(Listed::is_file).map(|listed| listed.segment));
+        }
+    }
+
+    /// Replaces some segments by the result of merging them. It gets the tombstones that have been attached to them since.
+    pub fn replace(&mut self, bucket: Bucket, inputs: &[Listed], merged: Option<Arc<Segment>>) {
+        let input_of = |listed: &Listed| inputs.iter().find(|input| Arc::ptr_eq(&input.segment, &listed.segment));
+        let mut replaced: Vec<Listed> =
+            self.change(bucket, |all| all.extract_if(.., |listed| input_of(listed).is_some()).collect());
+        let Some(first) = replaced.first() else {
+            // They have expired, or a snapshot has replaced them.
+            return self.retired.extend(merged.filter(|segment| segment.number().is_some()));
+        };
+        assert_eq!(replaced.len(), inputs.len(), "the segments of {bucket:?} are merged by one task at a time");
+        let applied = input_of(first).map_or(0, |input| input.tombstones.len());
+        let tombstones = first.tombstones[applied..].to_vec();
+        self.change(bucket, |all| all.extend(merged.map(|segment| Listed { segment, tombstones })));
+        if planted::has("keeps-merged-segment") && replaced.len() > 1 && replaced[0].is_file() {
+            self.change(bucket, |all| all.extend(replaced.pop()));
+        }
+        let unneeded = if planted::has("removes-listed-segments") { &mut self.unlisted } else { &mut self.retired };
+        unneeded.extend(replaced.into_iter().filter(Listed::is_file).map(|listed| listed.segment));
+    }
+
+    /// Replaces all segments by those of a snapshot, which is durable.
+    pub fn install(&mut self, buckets: Buckets) {
+        let old = std::mem::replace(self, SegmentList::new(buckets, Vec::new()));
+        let files = old.buckets.values().flatten().filter(|listed| listed.is_file());
+        self.unlisted =
+            files.map(|listed| Arc::clone(&listed.segment)).chain(old.retired).chain(old.unlisted).collect();
+    }
+
+    /// Takes the changes for a flush. [`SegmentList::written`] or [`SegmentList::not_written`] must follow.
+    pub fn take_changes(&mut self) -> ListChanges {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        let buckets = changed.map(|bucket| (bucket, self.buckets.get(&bucket).cloned().unwrap_or_default())).collect();
+        self.run_bytes = 0;
+        ListChanges { buckets, retired: std::mem::take(&mut self.retired) }
+    }
+
+    /// Notes that the changes are durable.
+    pub fn written(&mut self, changes: ListChanges) {
+        self.unlisted.extend(changes.retired);
+    }
+
+    /// Notes that the changes may or may not be in the row store.
+    pub fn not_written(&mut self, changes: ListChanges) {
+        self.changed.extend(changes.buckets.into_keys());
+        self.retired.extend(changes.retired);
+        let runs = self.buckets.values().flatten().filter(|listed| listed.is_run());
+        self.run_bytes = runs.map(|run| run.segment.bytes() as usize).sum();
+    }
+
+    /// Returns the numbers of the unlisted files that nobody reads.
+    pub fn removable(&self) -> Vec<u64> {
+        self.unlisted.iter().filter(|file| Arc::strong_count(file) == 1).filter_map(|file| file.number()).collect()
+    }
+
+    /// Notes that files have been removed. `numbers`: ascending. Returns whether no unlisted file is left.
+    pub fn removed(&mut self, numbers: &[u64]) -> bool {
+        self.unlisted.retain(|file| file.number().is_some_and(|number| numbers.binary_search(&number).is_err()));
+        self.unlisted.is_empty()
+    }
+
+    fn change<T>(&mut self, bucket: Bucket, change: impl FnOnce(&mut Vec<Listed>) -> T) -> T {
+        let buckets = Arc::make_mut(&mut self.buckets);
+        let all = buckets.entry(bucket).or_default();
+        let result = change(all);
+        if all.is_empty() {
+            buckets.remove(&bucket);
+        }
+        self.changed.insert(bucket);
+        result
+    }
+}

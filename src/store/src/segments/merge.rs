@@ -1,0 +1,126 @@
+//! Reads several segments as one, without what is erased. All calls block.
+
+use super::cursor::Cursor;
+use super::file::{Files, SegmentWriter};
+use super::list::{Buckets, Listed};
+use crate::error::Error;
+use hourmark_model::domain::SketchConfig;
+use hourmark_model::format;
+use hourmark_model::segment::{Bucket, Chunk, Entries, Merger, SeriesKey};
+
+/// A step merges whole apps, until they have this many bytes: about a millisecond of work.
+const STEP_BYTES: usize = 128 << 10;
+
+/// Merges segments of one bucket, step by step. After an error it must be dropped.
+pub struct Merge {
+    cursors: Vec<Cursor>,
+    has_begun: bool,
+    entries: Entries,
+    merger: Merger,
+}
+
+/// Merges segments into a new file.
+pub struct MergeToFile {
+    merge: Merge,
+    writer: SegmentWriter,
+}
+
+/// Reads all buckets of a list, each as one segment.
+pub struct AllEntries {
+    sketch: SketchConfig,
+    /// Those that are not begun yet. The others are released, so that their files can be removed.
+    buckets: Buckets,
+    begun: Option<(Bucket, Merge)>,
+    splitter: Merger,
+}
+
+impl Merge {
+    /// Begins to merge these segments.
+    pub fn new(bucket: Bucket, inputs: &[Listed], sketch: &SketchConfig) -> Merge {
+        let cursors = inputs.iter().map(|listed| Cursor::new(bucket, listed.clone())).collect();
+        Merge { cursors, has_begun: false, entries: Entries::default(), merger: Merger::new(sketch) }
+    }
+
+    /// Calls `out` for the next entries. Returns false if there were none left.
+    pub fn step(&mut self, out: &mut dyn FnMut(SeriesKey<'_>, Chunk<'_>)) -> Result<bool, Error> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.cursors.iter_mut().try_for_each(|cursor| cursor.seek(&[]))?;
+        }
+        let (mut app, mut bytes) = (Vec::new(), 0);
+        while bytes < STEP_BYTES
+            && let Some(first) = self.cursors.iter().filter_map(|cursor| Some(cursor.entry()?.0)).min()
+        {
+            app.clear();
+            app.extend_from_slice(first.whole_app().0);
+            let name = SeriesKey(&app).app_name();
+            for cursor in &mut self.cursors {
+                let erased = cursor.erased(name);
+                while let Some((key, chunk)) = cursor.entry().filter(|(key, _)| key.0.starts_with(&app)) {
+                    self.entries.push(key, chunk, erased);
+                    cursor.advance()?;
+                }
+            }
+            bytes += self.entries.bytes();
+            self.merger.merge(&mut self.entries, out).map_err(|error| self.damaged(error))?;
+        }
+        Ok(bytes > 0)
+    }
+
+    /// Returns the error for chunks that pass the checksums of their pages, but cannot be added up. Any of the inputs may be at fault.
+    fn damaged(&self, error: format::Error) -> Error {
+        let blamed = self.cursors.iter().min_by_key(|cursor| cursor.is_run()).expect("the chunks came from a cursor");
+        blamed.damaged(format!("{error}, in this or another segment of its bucket"))
+    }
+}
+
+impl MergeToFile {
+    /// Begins to merge these segments.
+    pub fn new(files: &Files, bucket: Bucket, inputs: &[Listed], sketch: &SketchConfig) -> MergeToFile {
+        MergeToFile { merge: Merge::new(bucket, inputs, sketch), writer: files.writer(bucket) }
+    }
+
+    /// Merges and writes some entries. Returns false if there were none left.
+    pub fn step(&mut self) -> Result<bool, Error> {
+        let has_read = self.merge.step(&mut |key, chunk| self.writer.push(key, chunk))?;
+        self.writer.write_full()?;
+        Ok(has_read)
+    }
+
+    /// Does all remaining steps, and returns the writer, which has yet to be finished.
+    pub fn complete(mut self) -> Result<SegmentWriter, Error> {
+        while self.step()? {}
+        Ok(self.writer)
+    }
+}
+
+impl AllEntries {
+    /// Begins to read these segments.
+    pub fn new(buckets: Buckets, sketch: &SketchConfig) -> AllEntries {
+        AllEntries { sketch: sketch.clone(), buckets, begun: None, splitter: Merger::new(sketch) }
+    }
+
+    /// Calls `out` for the next entries, ascending by bucket and key. Returns false if there were none left.
+    ///
+    /// A chunk above `bytes_max` is divided by its windows, so that a key can repeat.
+    pub fn step(
+        &mut self,
+        bytes_max: usize,
+        out: &mut dyn FnMut(Bucket, SeriesKey<'_>, Chunk<'_>),
+    ) -> Result<bool, Error> {
+        if self.begun.is_none() {
+            self.begun = self.buckets.pop_first().map(|(bucket, all)| (bucket, Merge::new(bucket, &all, &self.sketch)));
+        }
+        let Some((bucket, merge)) = &mut self.begun else { return Ok(false) };
+        let mut split = Ok(());
+        let has_read = merge.step(&mut |key, chunk| {
+            if split.is_ok() {
+                split = self.splitter.split(chunk, bytes_max, &mut |piece| out(*bucket, key, piece));
+            }
+        })?;
+        split.map_err(|error| merge.damaged(error))?;
+        if !has_read {
+            self.begun = None;
+        }
+        Ok(true)
+    }
+}

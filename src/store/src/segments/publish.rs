@@ -1,0 +1,127 @@
+//! The list of segments in the row store, and the removal of the files that it no longer has. All calls block.
+//!
+//! Each bucket has a row: a sealed layout (version 1, CRC32C) in postcard, with the number of each file and the offsets of its tombstones,
+//! and then the pages of a small day, which has no file.
+//! A row is always written as a whole, so it does not matter whether an earlier, failed attempt has reached the store.
+
+use super::file::{Files, Location};
+use super::list::{Buckets, ListChanges, Listed};
+use super::merge::MergeToFile;
+use crate::delete::tombstones::Tombstones;
+use crate::error::{Error, damaged};
+use crate::rows::keys::{self, Generation, RowKind};
+use crate::rows::paging::for_each;
+use crate::rows::{RowBatch, RowStore, prefix_end};
+use crate::state::{Condition, Shared};
+use bytes::Bytes;
+use cluster_base::PartitionId;
+use hourmark_model::format::codec;
+use hourmark_model::segment::{Bucket, PageReader};
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::sync::Arc;
+
+const VERSION: u8 = 1;
+
+/// The value of a bucket's row.
+#[derive(Default, Serialize, Deserialize)]
+struct Row {
+    /// The number of each file, and the offsets of its tombstones.
+    files: Vec<(u64, Vec<u64>)>,
+    /// A flush has removed what was erased from them.
+    pages: Vec<Bytes>,
+}
+
+/// Reads the list of a generation, and the index of each file.
+pub fn load(
+    rows: &dyn RowStore,
+    (partition, generation): (PartitionId, Generation),
+    files: &Files,
+    tombstones: &Tombstones,
+) -> Result<Buckets, Error> {
+    let (prefix, mut buckets) = (keys::key(partition, generation, &[RowKind::Segments as u8]), Buckets::new());
+    for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
+        let bucket = Bucket::split(&key[prefix.len()..]).ok_or_else(|| damaged(partition, &key, "key"))?.0;
+        let row = codec::open("list of segments", VERSION, &value).and_then(|row| row.last_value::<Row>());
+        let row = row.map_err(|error| damaged(partition, &key, error))?;
+        if !row.pages.is_empty() {
+            let checked = row.pages.iter().try_for_each(|page| PageReader::new(page.clone()).map(drop));
+            checked.map_err(|error| damaged(partition, &key, error))?;
+            buckets.entry(bucket).or_default().push(Listed::new(files.in_row(row.pages)));
+        }
+        for (number, offsets) in row.files {
+            let find = |offset: &u64| tombstones.0.iter().find(|tombstone| tombstone.offset == *offset).cloned();
+            let tombstones = offsets.iter().map(find).collect::<Option<_>>();
+            let tombstones = tombstones.ok_or_else(|| damaged(partition, &key, "its tombstone is missing"))?;
+            buckets
+                .entry(bucket)
+                .or_default()
+                .push(Listed { segment: Arc::new(files.load(bucket, number)?), tombstones });
+        }
+        Ok(())
+    })?;
+    Ok(buckets)
+}
+
+/// Adds the rows of these buckets, which have no runs, to a batch.
+pub fn put_rows(batch: &mut RowBatch, (partition, generation): (PartitionId, Generation), buckets: &Buckets) {
+    for (bucket, all) in buckets {
+        let key = keys::key(partition, generation, &keys::segments(*bucket));
+        let mut row = Row::default();
+        for Listed { segment, tombstones } in all {
+            match segment.location() {
+                Location::File(number) => {
+                    row.files.push((*number, tombstones.iter().map(|tombstone| tombstone.offset).collect()));
+                }
+                Location::Row(pages) if row.pages.is_empty() && tombstones.is_empty() => row.pages.clone_from(pages),
+                _ => panic!("the segments of {bucket:?} in memory are merged before they are listed"),
+            }
+        }
+        if all.is_empty() { batch.remove(key) } else { batch.put(key, codec::seal_value(VERSION, &row).into()) }
+    }
+}
+
+impl Shared {
+    /// Merges the runs of each changed bucket into one segment, and adds the rows of these buckets to the batch of a flush.
+    pub(crate) fn write_segments(
+        &self,
+        changes: &ListChanges,
+        generation: Generation,
+        batch: &mut RowBatch,
+    ) -> Result<(), Error> {
+        let mut written = Buckets::new();
+        for (bucket, all) in &changes.buckets {
+            let (mut stored, in_memory): (Vec<Listed>, Vec<Listed>) = all.iter().cloned().partition(Listed::is_file);
+            if in_memory.iter().any(|listed| listed.is_run() || !listed.tombstones.is_empty()) {
+                let writer = MergeToFile::new(&self.files, *bucket, &in_memory, &self.sketch).complete()?;
+                let merged = writer.finish_in_row_if_small()?.map(Listed::new);
+                self.lock().segments.replace(*bucket, &in_memory, merged.as_ref().map(|new| Arc::clone(&new.segment)));
+                stored.extend(merged);
+            } else {
+                stored.extend(in_memory);
+            }
+            written.insert(*bucket, stored);
+        }
+        if !written.is_empty() {
+            self.files.sync()?;
+        }
+        put_rows(batch, (self.id, generation), &written);
+        Ok(())
+    }
+
+    /// Removes the files that no row lists and nobody reads; durable on return. Returns whether no unlisted file is left.
+    ///
+    /// The caller holds the lock for writing, so the partition cannot be opened again meanwhile.
+    pub(crate) fn remove_unlisted(&self) -> io::Result<bool> {
+        let mut numbers = {
+            let inner = self.lock();
+            if inner.condition == Condition::Closed { Vec::new() } else { inner.segments.removable() }
+        };
+        numbers.sort_unstable();
+        numbers.iter().try_for_each(|number| self.files.remove(*number))?;
+        if !numbers.is_empty() {
+            self.files.sync()?;
+        }
+        Ok(self.lock().segments.removed(&numbers))
+    }
+}

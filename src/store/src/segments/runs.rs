@@ -1,0 +1,105 @@
+//! The runs that a checkpoint adds: checked and counted, but not decoded into rollups. Pure.
+
+use super::file::{Files, Segment};
+use super::list::SegmentList;
+use crate::state::breakdowns::BreakdownTotals;
+use bytes::Bytes;
+use hourmark_model::domain::{AppId, Expiry, Hour, SketchConfig};
+use hourmark_model::format::{Cell, Error};
+use hourmark_model::segment::{
+    Bucket, Checksum, Checksummer, Chunk, Entries, Merger, PageReader, PageWriter, Runs, RunsWriter, SeriesKey,
+};
+
+/// Runs that are about to be added to a partition.
+#[derive(Default)]
+pub struct NewRuns {
+    runs: Vec<(Bucket, Segment)>,
+    /// The change of the partition's totals.
+    totals: BreakdownTotals,
+}
+
+impl NewRuns {
+    /// Checks a run completely, and adds it.
+    pub fn add(
+        &mut self,
+        files: &Files,
+        bucket: Bucket,
+        pages: Vec<Bytes>,
+        sketch: &SketchConfig,
+    ) -> Result<(), Error> {
+        let (mut checksummer, mut checksum) = (Checksummer::new(sketch), Checksum::default());
+        let (mut last_key, mut routes_count_in_app) = (Vec::new(), None);
+        for_each_entry(&pages, |key, chunk| {
+            checksum += checksummer.check(bucket, key, chunk)?;
+            if !last_key.starts_with(key.whole_app().0) {
+                routes_count_in_app = None;
+            }
+            let is_uniform =
+                !key.is_route() || *routes_count_in_app.get_or_insert(chunk.counts_in_app()) == chunk.counts_in_app();
+            if *key.0 <= *last_key || !is_uniform {
+                return Err(Error::Invalid("checkpoint", "run"));
+            }
+            key.0.clone_into(&mut last_key);
+            Ok(())
+        })?;
+        if !pages.is_empty() {
+            self.totals.add(bucket, checksum);
+            self.runs.push((bucket, files.run(pages)));
+        }
+        Ok(())
+    }
+
+    /// Adds them to a partition.
+    pub fn add_to(self, list: &mut SegmentList, totals: &mut BreakdownTotals) {
+        totals.apply(&self.totals);
+        self.runs.into_iter().for_each(|(bucket, run)| list.add(bucket, run));
+    }
+}
+
+/// Returns the pages of a run with these entries.
+pub fn merged_pages(entries: &mut Entries, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
+    let mut pages = PageWriter::default();
+    Merger::new(sketch).merge(entries, &mut |key, chunk| pages.push(key, chunk))?;
+    Ok(pages.take_all())
+}
+
+/// Returns a run without the hours that have expired.
+pub fn unexpired(bucket: Bucket, pages: &[Bytes], expiry: &Expiry, sketch: &SketchConfig) -> Result<Vec<Bytes>, Error> {
+    let mut entries = Entries::default();
+    for_each_entry(pages, |key, chunk| {
+        if !key.is_valid() {
+            return Err(Error::Invalid("checkpoint", "run"));
+        }
+        let horizon = expiry.horizon(key.app_name().as_bytes());
+        entries.push(key, chunk, bucket.windows_of(|hour| hour < horizon));
+        Ok(())
+    })?;
+    merged_pages(&mut entries, sketch)
+}
+
+/// Returns the runs for the cells of a checkpoint from a cluster below feature level 8.
+pub fn of_cells(mut cells: Vec<(AppId, Hour, Cell)>, sketch: &SketchConfig) -> Result<Runs, Error> {
+    cells.sort_by(|one, other| (&one.0, &one.2.route, one.1).cmp(&(&other.0, &other.2.route, other.1)));
+    let mut runs = RunsWriter::new(sketch);
+    for series in cells.chunk_by(|one, next| (&one.0, &one.2.route) == (&next.0, &next.2.route)) {
+        runs.begin_series(&series[0].0, series[0].2.route.as_ref());
+        for (_, hour, cell) in series {
+            runs.add_rollup(*hour, cell.minute, &cell.rollup).ok_or(Error::Invalid("checkpoint", "cell"))?;
+        }
+    }
+    Ok(runs.finish())
+}
+
+fn for_each_entry(
+    pages: &[Bytes],
+    mut each: impl FnMut(SeriesKey<'_>, Chunk<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    for page in pages {
+        let mut reader = PageReader::new(page.clone())?;
+        each(reader.key(), reader.chunk())?;
+        while reader.advance()? {
+            each(reader.key(), reader.chunk())?;
+        }
+    }
+    Ok(())
+}
