@@ -5,10 +5,15 @@
 
 Every acknowledged event must count once, no write may wait longer than an election, and every node of the mixed cluster must serve
 queries. Nothing may be erased while a node of 0.1.0 is a member. All events have a route and a status, which must count once all nodes
-are upgraded. Afterwards, the old build must neither start on its directory nor join.
+are upgraded. Afterwards, the old build must neither start on its directory nor join, if the feature level has risen.
+
+If the old build stores routes, a second load sends routes, statuses, current minutes and late events. Each mix of versions then runs with
+leaders of both versions, and a node of each version restarts. After each mix and at the end, every count, error count and sum by route
+and minute must equal an independent computation on every node, and both builds must be able to take a backup.
 """
 import argparse
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import pathlib
@@ -22,6 +27,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "acceptance"))
 import harness
+import route_oracle
 
 APPS = [f"app-{number}" for number in range(50)]
 WAIT_MAX = 3.5  # 0.1.0 waits three seconds for a leader that is gone.
@@ -75,7 +81,7 @@ def check_queries(cluster: harness.Cluster, waits: list[list[float]], has_rankin
         assert found and before <= min(found) and max(found) <= acknowledged(waits) + len(waits), (url, path, before, found)
 
 
-def check_breakdowns(cluster: harness.Cluster, described: range) -> None:
+def check_breakdowns(cluster: harness.Cluster, described: range, had_minutes: bool) -> None:
     """Checks routes, errors and minutes. `described`: how many events of each app may have kept their route and status."""
     for app in APPS:
         top = cluster.result(f"/v1/top?app_id={app}&group_by=route&last=5d")
@@ -90,44 +96,89 @@ def check_breakdowns(cluster: harness.Cluster, described: range) -> None:
         start, end = (time.strftime("%Y-%m-%dT%H", time.gmtime(number * 3600)) for number in (hour, hour + 1))
         return cluster.ask(f"/v1/series?app_id={app}&step=1m&from={start}&to={end}")
 
-    # Hours without earlier events have minutes. An hour with events from before the upgrade has none.
+    # Hours without earlier events have minutes. An hour with events of a build without minutes has none.
     now = int(time.time() // 3600)
     for sequence, (app, hour) in enumerate([(APPS[1], now - HOURS - 10), ("new", now)]):
         post(cluster.urls[sequence], body([app], hour * 3_600_000 + 60_000, True), "after", sequence)
         status, series = minutes(app, hour)
         assert status == 200, series
         assert [(point["from"][14:16], point["count"], point["error_count"]) for point in series["points"]] == [("01", 1, 1)], series
-    assert minutes(APPS[1], now - 2)[0] == 400
+    assert minutes(APPS[1], now - 2)[0] == (200 if had_minutes else 400)
 
 
 def erase(binary: str, url: str, app: str) -> subprocess.CompletedProcess:
     return subprocess.run([binary, "erase", app, "--yes", "--server", url], capture_output=True, text=True, check=False)
 
 
-def update(cluster: harness.Cluster, new: str, seconds: float, waits: list[list[float]]) -> range:
+def restart(cluster: harness.Cluster, node: harness.Node, binary: str, down_seconds: float = 0) -> None:
+    harness.BINARY = binary
+    node.kill(signal.SIGTERM)
+    time.sleep(down_seconds)
+    node.start()
+    deadline = time.monotonic() + route_oracle.HANG_GUARD_SECONDS
+    while harness.get(node.url + "/readyz")[0] != 200:
+        assert node.process.poll() is None and time.monotonic() < deadline, f"node {node.number} does not start"
+        time.sleep(0.1)
+    cluster.wait_whole()
+
+
+def wait_until_all_lead(cluster: harness.Cluster) -> None:
+    """Waits until the controller has given each node a partition, so that a mixed cluster has leaders of both versions."""
+    deadline = time.monotonic() + route_oracle.HANG_GUARD_SECONDS
+    while len({partition["leader"] for partition in cluster.result("/v1/cluster")["partitions"]} - {None}) < len(cluster.nodes):
+        assert time.monotonic() < deadline, f"a node leads no partition: {cluster.result('/v1/cluster')}"
+        time.sleep(0.1)
+
+
+def run_mixed(cluster: harness.Cluster, upgraded: harness.Node, options: argparse.Namespace) -> None:
+    """Restarts a node of each version. Its partition passes to another leader and back, and it replays entries of both versions."""
+    for node, binary in ((upgraded, options.new), (cluster.nodes[-1], options.old)):
+        wait_until_all_lead(cluster)
+        time.sleep(options.seconds)
+        # The others flush meanwhile. If they purged their logs, the old node would need a snapshot that it cannot read.
+        restart(cluster, node, binary, down_seconds=options.seconds)
+    wait_until_all_lead(cluster)
+
+
+def check_backups(cluster: harness.Cluster, binaries: list[str]) -> None:
+    """Checks that each build can back up the cluster, and read its own backup."""
+    for binary in binaries:
+        with tempfile.TemporaryDirectory() as target:
+            for command in (["backup", target, "--server", cluster.urls[0]], ["verify", target]):
+                done = subprocess.run([binary, *command], capture_output=True, text=True, check=False)
+                assert done.returncode == 0, done
+
+
+def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[list[float]], routed: route_oracle.Load | None) -> range:
     """Returns the requests, counted over all producers, during which the cluster began to store routes."""
-    harness.BINARY = new
-    is_first_release = cluster.result("/v1/cluster").get("feature_level", 1) <= 1
+    old_level = cluster.result("/v1/cluster").get("feature_level", 1)
+    is_first_release, has_backups = old_level <= 1, old_level >= harness.LEVEL_BACKUPS
     for node in cluster.nodes:
-        time.sleep(seconds)
-        check_queries(cluster, waits, not is_first_release)
-        before = acknowledged(waits)
-        if is_first_release and node is not cluster.nodes[0]:
-            refused = erase(new, cluster.urls[0], APPS[0])
-            assert "feature_level" in refused.stderr, refused
-        node.kill(signal.SIGTERM)
-        node.start()
-        while harness.get(node.url + "/readyz")[0] != 200:
-            assert node.process.poll() is None, f"node {node.number} does not start"
-            time.sleep(0.1)
-        cluster.wait_whole()
-        view = cluster.ask("/v1/cluster")[1]
-        print("level", view["feature_level"], "with", [(node["version"], node.get("feature_level")) for node in view["nodes"]])
-    cluster.wait_level(harness.LEVEL_BREAKDOWNS)
-    after = acknowledged(waits) + len(waits)
-    time.sleep(seconds)
-    check_queries(cluster, waits, True)
-    return range(before, after + 1)
+        with routed or contextlib.nullcontext():
+            time.sleep(options.seconds)
+            check_queries(cluster, waits, not is_first_release)
+            before = acknowledged(waits)
+            if is_first_release and node is not cluster.nodes[0]:
+                refused = erase(options.new, cluster.urls[0], APPS[0])
+                assert "feature_level" in refused.stderr, refused
+            if routed:
+                # With the default, the upgraded node would flush only when it stops.
+                node.extra += ["--write-out-interval", "2s"]
+            restart(cluster, node, options.new)
+            view = cluster.ask("/v1/cluster")[1]
+            print("level", view["feature_level"], "with", [(node["version"], node.get("feature_level")) for node in view["nodes"]])
+            if node is cluster.nodes[-1]:
+                cluster.wait_highest_level()
+                after = acknowledged(waits) + len(waits)
+                time.sleep(options.seconds)
+                check_queries(cluster, waits, True)
+            elif routed:
+                run_mixed(cluster, node, options)
+        for url in cluster.urls if routed else []:
+            routed.check(url)
+        if has_backups:
+            check_backups(cluster, [options.old, options.new])
+    return range(0, 1) if routed else range(before, after + 1)
 
 
 def go_back(cluster: harness.Cluster, old: str) -> None:
@@ -145,33 +196,43 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=4, help="of load before and after each node's upgrade")
     parser.add_argument("--producers", type=int, default=3)
     options = parser.parse_args()
-    new, old, stopped = harness.BINARY, options.old, threading.Event()
+    options.new = harness.BINARY
+    new, old, stopped = options.new, options.old, threading.Event()
     by_producer: list[list[float]] = [[] for _ in range(options.producers)]
     retried = body([f"retried-{app}" for app in APPS], int(time.time() * 1000), True)
     harness.BINARY = old
     with tempfile.TemporaryDirectory() as name, harness.Cluster(directory=name, extra=["--partitions", "3"]) as cluster:
+        old_level = cluster.wait_highest_level()
+        routed = route_oracle.Load(cluster.urls, seed=0) if old_level >= harness.LEVEL_BREAKDOWNS else None
         assert post(cluster.urls[0], retried, "retried", 0)["accepted"] == len(APPS)
         with concurrent.futures.ThreadPoolExecutor(options.producers) as pool:
             producers = [pool.submit(produce, cluster.urls, f"p{number}", stopped, own) for number, own in enumerate(by_producer)]
             try:
-                switch = update(cluster, new, options.seconds, by_producer)
+                switch = update(cluster, options, by_producer, routed)
             finally:
                 stopped.set()
         for producer in producers:
             producer.result()
         waits = [wait for own in by_producer for wait in own]
-        # The first attempt lost its routes, and this one keeps them. It is still the same request.
+        # The first attempt may have lost its routes, and this one keeps them. It is still the same request.
         assert post(cluster.urls[0], retried, "retried", 0)["duplicate"] == len(APPS)
-        go_back(cluster, old)
-        harness.BINARY = new
-        cluster.nodes[-1].start()
-        cluster.wait_whole()
+        if cluster.wait_highest_level() > old_level:
+            go_back(cluster, old)
+            harness.BINARY = new
+            cluster.nodes[-1].start()
+            cluster.wait_whole()
+        else:
+            print(f"both builds have feature level {old_level}, so no downgrade is tried")
         counts = {cluster.ask(f"/v1/apps/{app}/summary")[1]["count"] for app in APPS}
         assert counts == {len(waits)}, (counts, len(waits))
-        check_breakdowns(cluster, range(len(waits) - switch[-1], len(waits) - switch[0] + 1))
+        check_breakdowns(cluster, range(len(waits) - switch[-1], len(waits) - switch[0] + 1), routed is not None)
         erased = erase(new, cluster.urls[0], APPS[0])
         assert f"erased {len(waits)} events" in erased.stderr.replace(",", ""), erased
         cluster.digests_agree()
+        if routed:
+            for url, consistency in itertools.product(cluster.urls, ("linearizable", "local")):
+                routed.check(url, consistency)
+            print(f"{routed.events} events in {len(routed.minutes)} minutes of routes are exact on every node")
         subprocess.run([new, "verify", "--server", cluster.urls[0]], check=True, stdout=subprocess.DEVNULL)
         print(f"{len(waits) * len(APPS)} events count once; the longest wait of a write was {max(waits):.2f} s")
         assert max(waits) < WAIT_MAX
