@@ -4,7 +4,7 @@
     tests/benches/builds.py --before OTHER_BINARY [--events 5M] [--times live,day,old] [--formats ndjson,binary] [--rounds 3]
 
 Takes the binary from HOURMARK_BINARY, which is also the client in all runs. Each run starts three nodes and sends the events of 1,000
-apps. The rate counts until queries include every event. The goals: events with three fields reach 0.9 of the rate of the other build,
+apps. The rate counts until queries include every event. The goals: events with three fields reach 0.95 of the rate of the other build,
 and events with all fields (20 routes per app) reach 0.5 of the rate of three fields.
 
 --times  live: the last minute. day: the last 24 hours, an import that creates minutes. old: 24 hours beyond the minute retention.
@@ -53,7 +53,7 @@ def main() -> None:
                 every: functools.partial(run, options, options.binary, [*flags, "--routes", "20"]),
             }
         )
-        results.ratio_goal("three fields", three, before, "events_per_s", 0.9)
+        results.ratio_goal("three fields", three, before, "events_per_s", 0.95)
         results.ratio_goal("all fields", every, three, "events_per_s", 0.5)
     results.finish()
 

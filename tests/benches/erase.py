@@ -29,7 +29,7 @@ def probe(url: str, name: str, times: list[tuple[float, float]]) -> None:
 
 
 def show(name: str, node: harness.Node, times: list[tuple[float, float]]) -> None:
-    sizes = subprocess.run(["du", "-sm", "rollups", "log"], cwd=node.data_dir, capture_output=True, text=True, check=False).stdout
+    sizes = subprocess.run(["du", "-sm", "rollups", "segments", "log"], cwd=node.data_dir, capture_output=True, text=True, check=False).stdout
     figures = [f"p99 {took[len(took) * 99 // 100] * 1000:.0f} ms, at most {took[-1] * 1000:.0f}" for took in map(sorted, zip(*times))]
     print(f"{name}: MiB {' '.join(sizes.split())}; {len(times)} writes {figures[0]}; reads {figures[1]}")
 

@@ -163,7 +163,8 @@ def memory_mib(cluster: harness.Cluster, field: str = "VmHWM") -> int:
 
 
 def store_mb(data_dir: str) -> float:
-    return sum(file.stat().st_blocks * 512 for file in pathlib.Path(data_dir, "rollups").rglob("*")) / 1e6
+    files = [file for name in ("rollups", "segments") for file in pathlib.Path(data_dir, name).rglob("*")]
+    return sum(file.stat().st_blocks * 512 for file in files) / 1e6
 
 
 def counter(cluster: harness.Cluster, name: str) -> int:

@@ -1,0 +1,457 @@
+#!/usr/bin/env python3
+"""Compares a day of a fleet of services, with routes, errors and minutes, in Hourmark and in ClickHouse: load time, disk and queries.
+
+    tests/benches/fleet.py [--events 20M] [--apps 500] [--hours 24] [--skew 0.9] [--rounds 3] [--old BINARY] [--peers raw,rollups]
+    tests/benches/fleet.py --days 8
+
+Needs `pip install chdb numpy polars`, and takes the binary from HOURMARK_BINARY. Apps and routes have heavy-tailed rates and a daily
+rhythm, and each route has its own log-normal response times. The events end at the last midnight, so all of them get minutes. Their file
+is cached in the temporary directory, and has about 130 bytes per event.
+
+`hourmark send` imports the file into three default nodes, and the time ends when a query has every event. Meanwhile, one client runs the
+dashboard's ranking every second, and another sends ten small live writes per second. Disk is one node's directory without its log.
+
+Embedded ClickHouse loads one copy, as raw events (`raw`) and as rollups by app, route and minute with DDSketches (`rollups`, which is
+slow). Its parts are merged before the queries, which does not count as load time. Goals that need a missing column are not checked.
+
+--days loads consecutive days into one cluster, without ClickHouse, and then restarts the cluster. The minute retention is raised, so that
+only the default disk budget can remove minutes. To save space, each day but the last is generated just before its load, and not cached.
+"""
+
+import argparse
+import concurrent.futures
+import contextlib
+import dataclasses
+import functools
+import http.client
+import itertools
+import json
+import os
+import pathlib
+import re
+import signal
+import statistics
+import subprocess
+import tempfile
+import threading
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Iterator
+
+import side_by_side
+from history import memory_mib
+from side_by_side import Results, count, cpu, harness, say, text
+
+numpy = side_by_side.module("numpy", "pip install numpy")
+polars = side_by_side.module("polars", "pip install polars")
+
+NOUNS = ["orders", "users", "carts", "items", "payments", "invoices", "search", "sessions"]
+NOUNS += ["reviews", "offers", "stock", "labels", "quotes", "tokens", "reports"]
+TAILS = ["", "/{id}", "/{id}/status", "/{id}/items", "/summary", "/export", "/{id}/history", "/batch"]
+HOUR_SECONDS = 3600
+DAY_SECONDS = 86_400
+HANG_GUARD_SECONDS = 1800
+# The table of the dashboard's first page.
+DASHBOARD_RANKING = "/v1/top?q=0.95,0.99&by=sum&order=desc&compare=previous&last=60m&tz=UTC&limit=25&curve=p95&curve_step=1m"
+
+COLUMNS = """app_id LowCardinality(String), timestamp Int64, response_time_ms Float64, method LowCardinality(String),
+    route LowCardinality(String), status UInt16"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Table:
+    """A way to store the events in ClickHouse, with the expressions that query it."""
+
+    create: str
+    insert: str
+    statistics: str
+    minute: str
+
+
+TABLES = {
+    "raw": Table(
+        create="""CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(String), time DateTime CODEC(Delta, ZSTD),
+            us UInt32 CODEC(T64, ZSTD), status UInt16 CODEC(ZSTD)) ENGINE = MergeTree ORDER BY (app, name, time)""",
+        insert="""INSERT INTO fleet SELECT app_id, concat(method, ' ', route), intDiv(timestamp, 1000), round(response_time_ms * 1000),
+            status FROM {source}""",
+        statistics="count() n, countIf(status >= 500), avg(us), min(us), max(us), quantilesDD(0.01, 0.5, 0.9, 0.95, 0.99)(us) p",
+        minute="toStartOfMinute(time)",
+    ),
+    "rollups": Table(
+        create="""CREATE TABLE fleet (app LowCardinality(String), name LowCardinality(String), time DateTime CODEC(Delta, ZSTD),
+            events SimpleAggregateFunction(sum, UInt64) CODEC(T64, ZSTD), errors SimpleAggregateFunction(sum, UInt64) CODEC(T64, ZSTD),
+            total SimpleAggregateFunction(sum, UInt64) CODEC(T64, ZSTD), low SimpleAggregateFunction(min, UInt32) CODEC(T64, ZSTD),
+            high SimpleAggregateFunction(max, UInt32) CODEC(T64, ZSTD), sketch AggregateFunction(quantilesDD(0.01, 0.5), UInt32) CODEC(ZSTD)
+            ) ENGINE = AggregatingMergeTree ORDER BY (app, name, time)""",
+        insert="""INSERT INTO fleet SELECT app_id, concat(method, ' ', route) name, toDateTime(intDiv(timestamp, 60000) * 60) time, count(),
+            countIf(status >= 500), sum(us), min(us), max(us), quantilesDDState(0.01, 0.5)(us)
+            FROM (SELECT *, toUInt32(round(response_time_ms * 1000)) us FROM {source}) GROUP BY app_id, name, time""",
+        statistics="""sum(events) n, sum(errors), sum(total) / n, min(low), max(high),
+            quantilesDDMerge(0.01, 0.5, 0.9, 0.95, 0.99)(sketch) p""",
+        minute="time",
+    ),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Day:
+    """A file of events, whose times are from `start` to `end` in Unix seconds."""
+
+    file: pathlib.Path
+    events: int
+    start: int
+    end: int
+
+    @property
+    def span(self) -> str:
+        return span(self.start, self.end)
+
+
+def iso(seconds: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
+
+
+def span(start: int, end: int) -> str:
+    return f"from={iso(start)}&to={iso(end)}"
+
+
+def generate(options: argparse.Namespace, day: Day, days_back: int) -> None:
+    """Writes the day's file. The apps and routes depend only on the options, and the events also on `days_back`."""
+    seed = int(options.seed * 1e6)
+    draw = numpy.random.default_rng(seed)
+    apps, routes, weights = [], [], []
+    for number in range(options.apps):
+        route_count = int(numpy.clip(draw.lognormal(2.9, 0.7), 3, 120))
+        apps += [f"svc-{number:04}"] * route_count
+        routes += draw.permutation([f"/api/{noun}{tail}" for noun in NOUNS for tail in TAILS])[:route_count].tolist()
+        shares = 1 / numpy.arange(1, route_count + 1)
+        weights += list(shares / shares.sum() / (number + 3) ** options.skew)
+    chances = numpy.array(weights) / sum(weights)
+    mu = draw.normal(3.3, 1.0, len(routes))
+    sigma = draw.uniform(0.3, 1.0, len(routes))
+    series = polars.DataFrame({"app_id": apps, "method": draw.choice(["GET", "GET", "GET", "POST"], len(routes)), "route": routes})
+    rhythm = 1 + 0.6 * numpy.sin(numpy.arange(options.hours) * numpy.pi / 12)
+    counts = (rhythm / rhythm.sum() * day.events).astype(int)
+    counts[-1] += day.events - counts.sum()
+    if days_back:
+        draw = numpy.random.default_rng([seed, days_back])
+    say(f"generating {day.events:,} events of {len(routes):,} routes in {day.file}")
+    unfinished = day.file.with_suffix(".part")
+    with unfinished.open("wb") as output:
+        for hour, events in enumerate(counts):
+            chosen = draw.choice(len(routes), events, p=chances)
+            columns = {
+                "app_id": series["app_id"].gather(chosen),
+                "timestamp": (day.start + hour * HOUR_SECONDS) * 1000 + numpy.sort(draw.integers(0, HOUR_SECONDS * 1000, events)),
+                "response_time_ms": numpy.round(draw.lognormal(mu[chosen], sigma[chosen]), 3),
+                "method": series["method"].gather(chosen),
+                "route": series["route"].gather(chosen),
+                "status": draw.choice([200, 404, 500], events, p=[0.97, 0.02, 0.01]),
+            }
+            polars.DataFrame(columns).write_ndjson(output)
+    unfinished.rename(day.file)
+
+
+def prepare_day(options: argparse.Namespace, directory: str, days_back: int) -> Day:
+    """Returns the day that ends `days_back` days before the last midnight, and generates its file if the directory lacks it."""
+    end = options.midnight - days_back * DAY_SECONDS
+    name = f"hourmark-fleet-{options.events}-{options.apps}-{options.hours}-{options.skew}-{options.seed}-{end}.ndjson"
+    day = Day(pathlib.Path(directory, name), options.events, end - options.hours * HOUR_SECONDS, end)
+    if not day.file.exists():
+        generate(options, day, days_back)
+    return day
+
+
+def request(url: str, body: bytes | None = None, headers: dict[str, str] | None = None) -> tuple[int, bytes]:
+    """Returns the status and the unparsed body. The status is 0 if there was no complete response."""
+    headers = ({"Content-Type": "application/x-ndjson"} if body else {}) | (headers or {})
+    try:
+        with urllib.request.urlopen(urllib.request.Request(url, body, headers), timeout=120) as response:
+            return response.status, response.read()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, repr(error).encode()
+
+
+def fetch(url: str) -> bytes:
+    status, body = request(url)
+    if status != 200:
+        raise SystemExit(f"{url} failed with status {status}: {body[:300]!r}")
+    return body
+
+
+def until_accepted(cluster: harness.Cluster, attempt: Callable[[], tuple[int, bytes]]) -> tuple[bytes, int]:
+    """Repeats a request while the cluster is unavailable or overloaded. Returns the response and the number of failed attempts."""
+    deadline = time.monotonic() + HANG_GUARD_SECONDS
+    for failures in itertools.count():
+        status, body = attempt()
+        if status == 200:
+            return body, failures
+        if status not in (0, 429, 503) or time.monotonic() > deadline or any(node.process.poll() is not None for node in cluster.nodes):
+            break
+        time.sleep(0.05)
+    logs = "".join(f"\nnode {node.number}: {pathlib.Path(node.log.name).read_text()[-500:]}" for node in cluster.nodes)
+    raise SystemExit(f"a request failed with status {status}: {body[:300]!r}{logs}")
+
+
+def counted(cluster: harness.Cluster, time_range: str) -> int:
+    """Waits until a ranking of all apps succeeds, and returns its number of events."""
+    body, _ = until_accepted(cluster, functools.partial(request, f"{cluster.urls[0]}/v1/top?{time_range}&limit=1"))
+    return (json.loads(body)["total"] or {"count": 0})["count"]
+
+
+def median_ms(query: Callable[[], object]) -> float:
+    """Runs a query five times, or for five seconds."""
+    seconds: list[float] = []
+    while len(seconds) < 5 and sum(seconds) <= 5:
+        begun = time.monotonic()
+        query()
+        seconds.append(time.monotonic() - begun)
+    return statistics.median(seconds) * 1000
+
+
+def quantile_ms(seconds: list[float], quantile: float) -> float:
+    return float(numpy.quantile(seconds, quantile)) * 1000
+
+
+@contextlib.contextmanager
+def running(binary: str, nodes: int, base_port: int) -> Iterator[harness.Cluster]:
+    """Runs default nodes, which use all features of their build."""
+    harness.BINARY = binary
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+        cluster = harness.Cluster(nodes, base_port, directory)
+        stack.push(cluster)
+        cluster.__enter__().wait_highest_level()
+        yield cluster
+
+
+def watch_dashboard(cluster: harness.Cluster, stopped: threading.Event) -> dict:
+    """Queries until it is stopped. A failed query counts as unavailable time until the next query begins."""
+    waits = []
+    unavailable_seconds = 0.0
+    while not (waits and stopped.is_set()):
+        begun = time.monotonic()
+        status, body = request(cluster.urls[-1] + DASHBOARD_RANKING)
+        if status not in (0, 200, 503):
+            raise SystemExit(f"the dashboard's ranking failed with status {status}: {body[:300]!r}")
+        waits.append(time.monotonic() - begun)
+        stopped.wait(1)
+        if status != 200:
+            unavailable_seconds += time.monotonic() - begun
+    return {"503_s": unavailable_seconds, "dashboard_max_ms": max(waits) * 1000}
+
+
+def write_live(cluster: harness.Cluster, stopped: threading.Event, producer: str) -> dict:
+    """Sends an event of 20 apps at a time until it is stopped. The latency of a write includes its retries."""
+    waits = []
+    rejected = 0
+    while not (waits and stopped.wait(0.1)):
+        fields = {"timestamp": int(time.time() * 1000), "response_time_ms": 12.5, "route": "/cart", "status": 200}
+        body = "\n".join(json.dumps({"app_id": f"live-{number}", **fields}) for number in range(20)).encode()
+        headers = {"Hourmark-Producer": producer, "Hourmark-Sequence": str(len(waits))}
+        url = cluster.urls[len(waits) % len(cluster.urls)] + "/v1/events"
+        begun = time.monotonic()
+        rejected += until_accepted(cluster, functools.partial(request, url, body, headers))[1]
+        waits.append(time.monotonic() - begun)
+    return {"live_p99_ms": quantile_ms(waits, 0.99), "live_rejected": rejected}
+
+
+def load(cluster: harness.Cluster, day: Day) -> dict:
+    """Imports a day beside a dashboard and a live writer."""
+    command = [harness.BINARY, "send", day.file, "--server", cluster.urls[0], "-o", "json"]
+    stopped = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        clients = [pool.submit(watch_dashboard, cluster, stopped), pool.submit(write_live, cluster, stopped, f"live-{day.end}")]
+        try:
+            begun = time.monotonic()
+            sent = subprocess.run(command, capture_output=True, text=True, env=os.environ | {"XDG_STATE_HOME": cluster.directory})
+            if sent.returncode != 0:
+                raise SystemExit(f"hourmark send failed: {sent.stderr[-1000:]}")
+            events = counted(cluster, day.span)
+            seconds = time.monotonic() - begun
+        finally:
+            stopped.set()
+    if events != day.events:
+        raise SystemExit(f"{events} of {day.events} events are counted")
+    return {"load_s": seconds} | clients[0].result() | clients[1].result()
+
+
+def restart(cluster: harness.Cluster, day: Day) -> dict:
+    """Stops all nodes, measures the first one's disk, and then the time from their start until a query has the day."""
+    for node in cluster.nodes:
+        node.kill(signal.SIGTERM)
+    root = pathlib.Path(cluster.nodes[0].data_dir)
+    disk_bytes = sum(file.stat().st_blocks * 512 for file in root.rglob("*") if not file.is_relative_to(root / "log"))
+    begun = time.monotonic()
+    for node in cluster.nodes:
+        node.start()
+    if (events := counted(cluster, day.span)) != day.events:
+        raise SystemExit(f"{events} of {day.events} events are counted after a restart")
+    return {"disk_mb": disk_bytes / 1e6, "restart_s": time.monotonic() - begun}
+
+
+def hourmark(options: argparse.Namespace, binary: str, day: Day) -> dict:
+    paths = {
+        "apps_ms": f"/v1/top?{day.span}",
+        "apps_60m_ms": f"/v1/top?{span(day.end - 4020, day.end - 420)}",
+        "app_routes_ms": f"/v1/top?{day.span}&app_id=svc-0000&group_by=route",
+        "app_by_minute_ms": f"/v1/series?{day.span}&app_id=svc-0000&step=1m",
+        "apps_by_minute_ms": f"/v1/series?{day.span}&step=1m",
+        "routes_ms": f"/v1/export?{day.span}&group_by=route&format=csv",
+        "attention_ms": f"/v1/attention?at={iso(day.end - 60)}",
+    }
+    with running(binary, options.nodes, options.base_port) as cluster:
+        numbers = load(cluster, day)
+        numbers |= {"cpu_s": sum(cpu(node.process.pid) for node in cluster.nodes), "node_mib_max": memory_mib(cluster)}
+        time.sleep(options.pause)
+        numbers |= {name: median_ms(functools.partial(fetch, cluster.urls[0] + path)) for name, path in paths.items()}
+        if not has_minutes(cluster, day):
+            raise SystemExit("the day has lost minutes, so its queries cannot be compared: use fewer events")
+        return numbers | restart(cluster, day)
+
+
+def clickhouse(table: Table, day: Day) -> dict:
+    selected = f"{table.statistics} FROM fleet"
+    worst = "ORDER BY p[4] DESC LIMIT 10"
+    queries = {
+        "apps_ms": f"SELECT app, {selected} GROUP BY app {worst}",
+        "apps_60m_ms": f"SELECT app, {selected} WHERE time >= {day.end - 4020} AND time < {day.end - 420} GROUP BY app {worst}",
+        "app_routes_ms": f"SELECT name, {selected} WHERE app = 'svc-0000' GROUP BY name {worst}",
+        "app_by_minute_ms": f"SELECT {table.minute} m, {selected} WHERE app = 'svc-0000' GROUP BY m ORDER BY m",
+        "apps_by_minute_ms": f"SELECT {table.minute} m, {selected} GROUP BY m ORDER BY m",
+        "routes_ms": f"SELECT app, name, {selected} GROUP BY app, name",
+    }
+    with tempfile.TemporaryDirectory() as directory, side_by_side.module("chdb.session", "pip install chdb").Session(directory) as session:
+
+        def run(statement: str) -> str:
+            return str(session.query(statement, "TSV"))
+
+        run(table.create)
+        begun = time.monotonic()
+        run(table.insert.format(source=f"file('{day.file}', JSONEachRow, '{COLUMNS}')"))
+        numbers = {"load_s": time.monotonic() - begun}
+        run("OPTIMIZE TABLE fleet FINAL")
+        if (events := int(run(f"SELECT {selected}").split()[0])) != day.events:
+            raise SystemExit(f"ClickHouse has {events} of {day.events} events")
+        numbers["disk_mb"] = int(run("SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'fleet'")) / 1e6
+        return numbers | {name: median_ms(functools.partial(run, query)) for name, query in queries.items()}
+
+
+def has_minutes(cluster: harness.Cluster, day: Day) -> bool:
+    """Returns whether the minutes of the day's first hour, which would expire first, have all its events."""
+    first_hour = span(day.start, day.start + HOUR_SECONDS)
+    status, series = cluster.ask(f"/v1/series?{first_hour}&step=1m")
+    return status == 200 and sum(point["count"] for point in series["points"]) == counted(cluster, first_hour)
+
+
+def minutes_mb(cluster: harness.Cluster) -> float:
+    """Returns the size of the first node's minutes, which is what the disk budget limits."""
+    # The gauge leaves out events that are not in a checkpoint yet.
+    cluster.digests_agree(HANG_GUARD_SECONDS)
+    metrics = fetch(cluster.urls[0] + "/metrics").decode()
+    return sum(map(float, re.findall(r"^hourmark_partition_minute_rollups_bytes\{.*\} (\S+)", metrics, re.MULTILINE))) / 1e6
+
+
+def print_ratios(results: Results) -> None:
+    """Prints a column for each system. A ratio above 1 means that Hourmark is better."""
+    print(f"\n{'median (ratio to hourmark)':26}" + "".join(f"{name:>22}" for name in results.runs))
+    for measure in results.runs["hourmark"][0]:
+        if measure in ("yard_s", "load"):
+            continue
+        ours = results.median("hourmark", measure)
+        cells = []
+        for name, runs in results.runs.items():
+            value = results.median(name, measure) if measure in runs[0] else None
+            ratio = f" ({value / ours:.2f})" if value is not None and ours and name != "hourmark" else ""
+            cells.append("" if value is None else text(value) + ratio)
+        print(f"{measure:26}" + "".join(f"{cell:>22}" for cell in cells).rstrip())
+
+
+def add_isolation_goals(results: Results, runs: list[dict]) -> None:
+    results.goal("seconds in which the dashboard got 503, worst load", max(run["503_s"] for run in runs), 0, is_at_least=False)
+    results.goal("rejected live writes, worst load", max(run["live_rejected"] for run in runs), 0, is_at_least=False)
+
+
+def compare(options: argparse.Namespace, results: Results) -> None:
+    day = prepare_day(options, tempfile.gettempdir(), 0)
+    systems = {"hourmark": functools.partial(hourmark, options, options.binary, day)}
+    if options.old:
+        systems["old"] = functools.partial(hourmark, options, options.old, day)
+    results.turns(systems | {peer: functools.partial(clickhouse, TABLES[peer], day) for peer in options.peers})
+    print_ratios(results)
+    add_isolation_goals(results, results.runs["hourmark"])
+    for what, measure, other, bound in (
+        ("load", "load_s", "raw", 1.5),
+        ("disk per copy", "disk_mb", "rollups", 1),
+        ("rank all apps", "apps_ms", "old", 1),
+        ("one app by minute", "app_by_minute_ms", "raw", 3),
+        ("all apps by minute", "apps_by_minute_ms", "raw", 3),
+        ("all routes", "routes_ms", "raw", 3),
+    ):
+        if other in results.runs:
+            ratio = results.median(other, measure) / results.median("hourmark", measure)
+            results.goal(f"{what}: {measure} of {other} / hourmark", ratio, bound)
+        else:
+            print(f"not checked: {what}, which needs the column {other}")
+
+
+def load_days(options: argparse.Namespace, results: Results) -> None:
+    days = []
+    with running(options.binary, options.nodes, options.base_port) as cluster:
+        settings = ["settings", "--minute-retention", f"{max(options.days + 2, 8)}d", "--yes", "--server", cluster.urls[0]]
+        subprocess.run([options.binary, *settings], check=True, stdout=subprocess.DEVNULL)
+        for days_back in reversed(range(options.days)):
+            days.append(prepare_day(options, cluster.directory if days_back else tempfile.gettempdir(), days_back))
+            numbers = load(cluster, days[-1])
+            numbers |= {"minutes_mb": minutes_mb(cluster), "first_day_has_minutes": int(has_minutes(cluster, days[0]))}
+            results.add(f"day {len(days)}", numbers | {"node_mib_max": memory_mib(cluster)})
+            if days_back:
+                days[-1].file.unlink()
+        loads = [runs[0] for runs in results.runs.values()]
+        # The budget is enforced in the background.
+        time.sleep(options.pause)
+        results.add("restart", restart(cluster, days[-1]) | {"first_day_has_minutes": int(has_minutes(cluster, days[0]))})
+    add_isolation_goals(results, loads)
+    results.goal("the first day has its minutes at the end", results.median("restart", "first_day_has_minutes"), 1)
+    # Each day is loaded once, so a tenth is allowed for noise.
+    results.goal("load_s of the last day / the first day", loads[-1]["load_s"] / loads[0]["load_s"], 1.1, is_at_least=False)
+    results.goal("restart_s", results.median("restart", "restart_s"), 5, is_at_least=False)
+
+
+def main() -> None:
+    parser = side_by_side.parser(__doc__, base_port=25400)
+    parser.set_defaults(binary=harness.BINARY, midnight=int(time.time()) // DAY_SECONDS * DAY_SECONDS)
+    parser.add_argument("--events", type=count, default="20M", help="per day")
+    parser.add_argument("--apps", type=count, default="500")
+    parser.add_argument("--hours", type=int, default=24, help="of each day that have events")
+    parser.add_argument("--skew", type=float, default=0.9, help="the exponent of the apps' rates; 0 gives all apps the same rate")
+    parser.add_argument("--seed", type=float, default=0.42)
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--old", help="another build of Hourmark to compare with")
+    parser.add_argument("--peers", default="raw,rollups", help="the ClickHouse tables: raw, rollups, both or none")
+    parser.add_argument("--pause", type=float, default=10, help="seconds between the load and the queries")
+    parser.add_argument("--days", type=int, help="load this many days instead of comparing")
+    options = parser.parse_args()
+    options.peers = [] if options.peers == "none" else options.peers.split(",")
+    if not set(options.peers) <= set(TABLES):
+        parser.error("--peers takes raw, rollups, raw,rollups or none")
+    if options.days is not None and (not 2 <= options.days <= 29 or options.hours > 24 or options.old):
+        parser.error("--days must be from 2 to 29, with at most 24 --hours and without --old")
+    if not 1 <= options.hours <= 41:
+        parser.error("--hours must be from 1 to 41, because a series has at most 2,500 minutes")
+    options.binary = side_by_side.hourmark(options.binary)
+    options.old = options.old and side_by_side.hourmark(options.old)
+    results = Results(options)
+    if options.days:
+        load_days(options, results)
+    else:
+        if options.peers:
+            side_by_side.module("chdb", "pip install chdb")
+        compare(options, results)
+    results.finish()
+
+
+if __name__ == "__main__":
+    main()
