@@ -75,14 +75,22 @@ async fn execute(arguments: &Arguments) -> Outcome {
     tell(format_args!("restored backup {}", manifest.name));
     let sources: Vec<String> =
         SourceDefinitions::decode(&manifest.metadata.sources).unwrap_or_default().0.into_keys().collect();
-    if !sources.is_empty() {
-        tell(format_args!(
-            "these sources are paused: {}\nA backup has no passwords. For a source that uses SASL, repeat its `hourmark \
-             source add` command, which keeps the offsets. Then run `hourmark source resume NAME`.",
-            sources.join(", ")
-        ));
-    }
+    tell(next_steps(&sources));
     Ok(())
+}
+
+/// Says how to put the cluster into service. Erasures come last, because a topic still has the records of erased events.
+fn next_steps(sources: &[String]) -> String {
+    if sources.is_empty() {
+        return "repeat any erasure that was made after the backup".to_owned();
+    }
+    format!(
+        "these sources are paused: {}\n\
+         1. A backup has no passwords. For a source that uses SASL, repeat its `hourmark source add`, which keeps the offsets.\n\
+         2. Run `hourmark source resume NAME`, and wait until `hourmark source list` shows a lag of 0.\n\
+         3. Only then repeat any erasure that was made after the backup, because the sources read erased records again.",
+        sources.join(", ")
+    )
 }
 
 /// Adds how to continue a restore that may have begun.
@@ -91,4 +99,19 @@ fn unfinished(failure: Failure, name: &str) -> Failure {
         "To continue, run the command again with --backup {name}. A partly restored cluster rejects writes and queries."
     );
     Failure::new(failure.exit, format!("{}\n{advice}", failure.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn erasures_are_repeated_after_the_sources_have_caught_up() {
+        let manual =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations/backup.md")).unwrap();
+        for steps in [manual.split_once("### After a restore").unwrap().1, &next_steps(&["shop".to_owned()])] {
+            let places = ["source resume", "lag of 0", "erasure"].map(|step| steps.find(step).expect(step));
+            assert!(places.is_sorted(), "{steps}");
+        }
+    }
 }

@@ -94,6 +94,9 @@ struct Add {
     /// Where to start: earliest (the oldest record) or latest (only new records)
     #[arg(long, value_name = "POSITION", default_value = "earliest", value_parser = position)]
     from: SourceStart,
+    /// Read a topic that another source reads with other fields. Each record then counts once for each source
+    #[arg(long)]
+    allow_same_topic: bool,
     /// Connect to the brokers with TLS
     #[arg(long, help_heading = "Kafka security")]
     kafka_tls: bool,
@@ -183,7 +186,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 impl Add {
     async fn run(&self) -> Outcome {
-        let path = path_of(&self.name)?;
+        let path = path_of(&self.name)? + if self.allow_same_topic { "?allow_same_topic=true" } else { "" };
         let request = json(&self.request()?);
         let client = self.cluster.connection.client()?;
         let change: SourceChange =

@@ -33,27 +33,13 @@ impl SourceManager for Manager {
     }
 
     async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
-        let SourceRequest { brokers: addresses, topic, from, tls, ca, sasl, fields, exclude } = request;
-        consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
-        if self.definitions.cluster.feature_level() < LEVEL_KAFKA {
-            return Err(SourceError::FeatureLevel);
-        }
-        let brokers = Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) };
-        let position = if from == SourceStart::Latest { Position::Stable } else { Position::Earliest };
-        let (kafka_cluster, start) = self.look_up(&brokers, &topic, position).await?;
-        let id = SourceId(self.definitions.environment.entropy.next_u64());
-        let new = SourceDefinition {
-            id,
-            brokers,
-            kafka_cluster,
-            topic,
-            fields,
-            exclude,
-            start,
-            mode: SourceMode::Active,
-            counted: Vec::new(),
-        };
+        let new = self.define(request).await?;
         self.definitions.change(|sources| add(sources, name, &new)).await
+    }
+
+    async fn add_sharing_topic(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
+        let new = self.define(request).await?;
+        self.definitions.change(|sources| add_unless(has_same_events, sources, name, &new)).await
     }
 
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError> {
@@ -87,6 +73,30 @@ impl SourceManager for Manager {
 }
 
 impl Manager {
+    /// Checks a request against the brokers, and returns the definition of a new source.
+    async fn define(&self, request: SourceRequest) -> Result<SourceDefinition, SourceError> {
+        let SourceRequest { brokers: addresses, topic, from, tls, ca, sasl, fields, exclude } = request;
+        consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
+        if self.definitions.cluster.feature_level() < LEVEL_KAFKA {
+            return Err(SourceError::FeatureLevel);
+        }
+        let brokers = Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) };
+        let position = if from == SourceStart::Latest { Position::Stable } else { Position::Earliest };
+        let (kafka_cluster, start) = self.look_up(&brokers, &topic, position).await?;
+        let id = SourceId(self.definitions.environment.entropy.next_u64());
+        Ok(SourceDefinition {
+            id,
+            brokers,
+            kafka_cluster,
+            topic,
+            fields,
+            exclude,
+            start,
+            mode: SourceMode::Active,
+            counted: Vec::new(),
+        })
+    }
+
     /// Returns the ID of the Kafka cluster, and the offsets of a position in the topic.
     async fn look_up(
         &self,
@@ -164,18 +174,31 @@ fn login(SaslRequest { mechanism, username, password }: SaslRequest) -> Sasl {
 }
 
 fn add(sources: &mut SourceDefinitions, name: &str, new: &SourceDefinition) -> Result<SourceChange, SourceError> {
+    add_unless(has_same_topic, sources, name, new)
+}
+
+/// Updates the source of this name, or adds it unless it `conflicts` with another one.
+fn add_unless(
+    conflicts: fn(&SourceDefinition, &SourceDefinition) -> bool,
+    sources: &mut SourceDefinitions,
+    name: &str,
+    new: &SourceDefinition,
+) -> Result<SourceChange, SourceError> {
     if let Some(existing) = sources.0.get_mut(name) {
         if !has_same_events(existing, new) {
             return Err(SourceError::Exists(format!(
-                "source {name} already exists with another Kafka cluster, topic or field mapping; choose another \
-                 name, or {HOW_TO_REPLACE}"
+                "source {name} already exists with another Kafka cluster, topic or field mapping; to change them, \
+                 {HOW_TO_REPLACE}"
             )));
         }
         existing.brokers = new.brokers.clone();
         return Ok(SourceChange { created: existing.id == new.id });
     }
-    if let Some((other, _)) = sources.0.iter().find(|(_, other)| has_same_events(other, new)) {
-        let why = format!("source {other} already reads this topic, so its events would count twice");
+    if let Some((other, _)) = sources.0.iter().find(|(_, other)| conflicts(other, new)) {
+        let why = format!(
+            "source {other} already reads this topic, so its records would count twice; to change the field \
+             mapping of {other}, {HOW_TO_REPLACE}"
+        );
         return Err(SourceError::Exists(why));
     }
     if sources.0.len() >= SOURCES_MAX {
@@ -185,11 +208,12 @@ fn add(sources: &mut SourceDefinitions, name: &str, new: &SourceDefinition) -> R
     Ok(SourceChange { created: true })
 }
 
+fn has_same_topic(one: &SourceDefinition, other: &SourceDefinition) -> bool {
+    one.kafka_cluster == other.kafka_cluster && one.topic == other.topic
+}
+
 fn has_same_events(one: &SourceDefinition, other: &SourceDefinition) -> bool {
-    one.kafka_cluster == other.kafka_cluster
-        && one.topic == other.topic
-        && one.fields == other.fields
-        && one.exclude == other.exclude
+    has_same_topic(one, other) && one.fields == other.fields && one.exclude == other.exclude
 }
 
 /// A start offset cannot be lowered again, so a mistyped one must not skip records that are not even written yet.
@@ -269,6 +293,27 @@ mod tests {
         for number in 1..=SOURCES_MAX {
             let name = number.to_string();
             assert_eq!(add(&mut sources, &name, &source(3, "k:9092", &name)).is_ok(), number < SOURCES_MAX);
+        }
+    }
+
+    #[test]
+    fn a_second_source_for_a_topic_needs_the_flag_and_no_error_suggests_one() {
+        let same = source(2, "other-broker:9092", "t");
+        let remapped = SourceDefinition { fields: [("unit".to_owned(), "ms".to_owned())].into(), ..same.clone() };
+        let filtered = SourceDefinition { exclude: vec!["/health*".to_owned()], ..same.clone() };
+        for second in [remapped, filtered] {
+            let mut sources = SourceDefinitions::default();
+            add(&mut sources, "shop", &source(1, "k:9092", "t")).unwrap();
+            for name in ["shop", "second"] {
+                let error = add(&mut sources, name, &second).unwrap_err().to_string();
+                assert!(!error.contains("name") && !error.contains("allow"), "{error}");
+            }
+            assert!(add_unless(has_same_events, &mut sources, "second", &same).is_err());
+            assert_eq!(
+                add_unless(has_same_events, &mut sources, "second", &second),
+                Ok(SourceChange { created: true })
+            );
+            assert!(add(&mut sources, "second", &second).is_ok(), "new credentials need no flag");
         }
     }
 }

@@ -12,6 +12,11 @@ pub trait SourceManager: Send + Sync + 'static {
     /// Adds a source after connecting to its topic. If it exists with this topic and mapping, replaces its brokers and credentials.
     async fn add(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError>;
 
+    /// Like [`SourceManager::add`], but other sources may read the same topic with other mappings.
+    async fn add_sharing_topic(&self, name: &str, request: SourceRequest) -> Result<SourceChange, SourceError> {
+        self.add(name, request).await
+    }
+
     /// Changes a source that exists.
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError>;
 }

@@ -63,12 +63,20 @@ async fn list_sources(State(manager): State<Manager>) -> Json<SourcesResponse> {
     Json(SourcesResponse { sources: manager.list().await })
 }
 
+#[derive(Debug, Deserialize)]
+struct Addition {
+    allow_same_topic: Option<String>,
+}
+
 /// Adds a source.
 ///
 /// The node first connects to the brokers and looks the topic up. If the source exists with the same topic and field mapping, its
 /// brokers and credentials are replaced, and it keeps its offsets.
 #[utoipa::path(put, path = "/v1/sources/{name}", tag = "sources", request_body = SourceRequest,
-    params(("name" = String, Path, description = "The source's name")),
+    params(
+        ("name" = String, Path, description = "The source's name"),
+        ("allow_same_topic" = Option<bool>, Query, description = "Add the source although another one reads the topic with another field mapping. Each record then counts once for each source")
+    ),
     responses(
         (status = 200, description = "The source was added or updated", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
@@ -81,15 +89,18 @@ async fn add_source(
     State(manager): State<Manager>,
     audit: Audit,
     path: Name,
+    uri: Uri,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<SourceChange>, Problem> {
     let name = checked_name(path)?;
+    let shares_topic = flag("allow_same_topic", read_parameters::<Addition>(&uri)?.allow_same_topic.as_deref())?;
     let request: SourceRequest = read_json(&headers, body).await?;
     check(&request)?;
     let what = format!("add source {name}: topic {} at {}", request.topic, request.brokers.join(","));
     audit.begin(&what, false).await?;
-    Ok(Json(manager.add(&name, request).await?))
+    let added = if shares_topic { manager.add_sharing_topic(&name, request) } else { manager.add(&name, request) };
+    Ok(Json(added.await?))
 }
 
 /// Pauses a source. It keeps its offsets.
