@@ -1,4 +1,6 @@
 //! Writes a backup: reads the export of each partition, uploads the chunks that the target lacks, and then writes the manifest.
+//!
+//! A chunk that the target already has is read and checked. Replacing a damaged one also repairs the older backups that share it.
 
 use crate::buffers::{Buffers, Place};
 use crate::chunk::{Chunk, ChunkReference};
@@ -10,7 +12,7 @@ use crate::manifest::Manifest;
 use crate::name;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX, backoff};
 use crate::target::CHUNKS;
-use bytes::Bytes;
+use crate::verify::check_chunk;
 use cluster_base::environment::lock;
 use futures::channel::mpsc::{self, Sender};
 use futures::future::try_join;
@@ -39,7 +41,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Written {
     /// Its manifest.
     pub manifest: Manifest,
-    /// The chunks that the target did not have.
+    /// The chunks that the target had, and that were read and found intact.
+    pub reused: BTreeSet<Sha256>,
+    /// The chunks that the target had, but damaged. They were written again.
+    pub chunks_repaired: u64,
+    /// The chunks that were not reused.
     pub chunks_written: u64,
     /// The size of their files and of the manifest.
     pub bytes_written: u64,
@@ -70,7 +76,10 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
         source,
         lock,
         turn: Semaphore::new(1),
-        stored: Mutex::new(stored),
+        stored,
+        queued: Mutex::default(),
+        reused: Mutex::default(),
+        chunks_repaired: AtomicU64::new(0),
         bytes_read: AtomicU64::new(0),
         chunks_written: AtomicU64::new(0),
         bytes_written: AtomicU64::new(0),
@@ -82,6 +91,8 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
     let manifest_bytes = commit(context, lock, &manifest).await?;
     Ok(Written {
         manifest,
+        reused: transfer.reused.into_inner().unwrap_or_default(),
+        chunks_repaired: transfer.chunks_repaired.into_inner(),
         chunks_written: transfer.chunks_written.into_inner(),
         bytes_written: transfer.bytes_written.into_inner() + manifest_bytes,
         unreported: None,
@@ -137,17 +148,18 @@ struct Transfer<'a> {
     context: &'a Context,
     source: &'a dyn Source,
     lock: &'a Lock<'a>,
-    /// One partition is read and compressed at a time, so that a backup takes about one core from the cluster's writes.
+    /// One partition is read at a time, so that a backup takes about one core from the cluster's writes.
     turn: Semaphore,
-    /// The chunks that the target has, or that are being uploaded.
-    stored: Mutex<BTreeSet<Sha256>>,
+    /// The chunks that the target listed at the start.
+    stored: BTreeSet<Sha256>,
+    /// A partition that is exported again yields most of its chunks again.
+    queued: Mutex<BTreeSet<Sha256>>,
+    reused: Mutex<BTreeSet<Sha256>>,
+    chunks_repaired: AtomicU64,
     bytes_read: AtomicU64,
     chunks_written: AtomicU64,
     bytes_written: AtomicU64,
 }
-
-/// The path and the content of a chunk's file.
-type Upload = (String, Bytes);
 
 /// One complete export.
 struct PartitionCopy {
@@ -160,19 +172,19 @@ impl Transfer<'_> {
     /// Returns once the target has the chunks of all partitions.
     async fn copy_all(&self) -> Result<Vec<PartitionCopy>, Error> {
         let exports = self.context.call(|| self.source.open_chunks(None)).await?;
-        let (uploads, queue) = mpsc::channel::<Upload>(TRANSFERS_MAX);
+        let (uploads, queue) = mpsc::channel::<Chunk>(TRANSFERS_MAX);
         let copies = FuturesUnordered::new();
         for export in exports {
             copies.push(self.copy(export, uploads.clone()));
         }
         drop(uploads);
-        let uploaded = queue.map(Ok::<Upload, Error>).try_for_each_concurrent(TRANSFERS_MAX, |file| self.upload(file));
+        let uploaded = queue.map(Ok::<Chunk, Error>).try_for_each_concurrent(TRANSFERS_MAX, |chunk| self.upload(chunk));
         let (copies, ()) = try_join(copies.try_collect::<Vec<_>>().boxed(), uploaded.boxed()).await?;
         Ok(copies)
     }
 
     /// Reads a partition when it is its turn. Starts again if the export is lost.
-    async fn copy(&self, mut export: Export, mut uploads: Sender<Upload>) -> Result<PartitionCopy, Error> {
+    async fn copy(&self, mut export: Export, mut uploads: Sender<Chunk>) -> Result<PartitionCopy, Error> {
         let _turn = self.keep_open(export, 0, self.turn.acquire()).await.expect("the semaphore is never closed");
         let partition = export.partition;
         let mut backoff = backoff();
@@ -188,7 +200,7 @@ impl Transfer<'_> {
         Ok(self.read(export, &mut uploads).await?)
     }
 
-    async fn read(&self, export: Export, uploads: &mut Sender<Upload>) -> Result<PartitionCopy, ClusterError> {
+    async fn read(&self, export: Export, uploads: &mut Sender<Chunk>) -> Result<PartitionCopy, ClusterError> {
         let Page::Head(head) = self.page(export, 0).await? else { return Err(unexpected()) };
         let mut buffers = Buffers::default();
         let mut chunks = Vec::new();
@@ -224,30 +236,42 @@ impl Transfer<'_> {
         }
     }
 
-    /// Encodes chunks, and queues those that the target lacks.
+    /// Encodes chunks, and queues them.
     async fn store(
         &self,
         ended: Vec<(Place, Vec<Record>)>,
-        uploads: &mut Sender<Upload>,
+        uploads: &mut Sender<Chunk>,
     ) -> Vec<(Place, ChunkReference)> {
         let mut references = Vec::new();
         for (place, records) in ended {
             let chunk = self.context.tasks.blocking(move || Chunk::new(&records)).await;
             references.push((place, chunk.reference));
-            let is_new = lock(&self.stored).insert(chunk.reference.sha256);
+            let is_new = lock(&self.queued).insert(chunk.reference.sha256);
             if is_new {
-                let upload = self.context.tasks.blocking(move || (chunk.reference.path(), chunk.compress())).await;
                 // The queue closes only when an upload fails, which ends the backup.
-                let _ = uploads.send(upload).await;
+                let _ = uploads.send(chunk).await;
             }
         }
         references
     }
 
-    async fn upload(&self, (path, file): Upload) -> Result<(), Error> {
+    /// Writes a chunk, unless the target has an intact copy.
+    async fn upload(&self, chunk: Chunk) -> Result<(), Error> {
+        let reference = chunk.reference;
+        if self.stored.contains(&reference.sha256) {
+            match check_chunk(self.context, reference).await {
+                Ok(()) => {
+                    lock(&self.reused).insert(reference.sha256);
+                    return Ok(());
+                }
+                Err(Error::Damaged { .. }) => _ = self.chunks_repaired.fetch_add(1, Ordering::Relaxed),
+                Err(error) => return Err(error),
+            }
+        }
+        let file = self.context.tasks.blocking(move || chunk.compress()).await;
         self.lock.check()?;
         let bytes = file.len() as u64;
-        self.context.put(&path, file).await?;
+        self.context.put(&reference.path(), file).await?;
         self.chunks_written.fetch_add(1, Ordering::Relaxed);
         self.bytes_written.fetch_add(bytes, Ordering::Relaxed);
         Ok(())

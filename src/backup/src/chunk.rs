@@ -59,12 +59,17 @@ impl ChunkReference {
         format!("{CHUNKS}/{}", self.sha256)
     }
 
+    /// Checks the chunk's file, and returns its content.
+    pub(crate) fn content(&self, file: &[u8]) -> Result<Vec<u8>, Error> {
+        let content = zstd::bulk::decompress(file, self.bytes.min(BYTES_MAX)).ok();
+        let content = content.filter(|content| Sha256::of(content) == self.sha256);
+        content.ok_or_else(|| Error::Damaged { path: self.path(), problem: "does not match its checksum".to_owned() })
+    }
+
     /// Checks the chunk's file, and returns its records.
     pub fn decode(&self, file: &[u8]) -> Result<Vec<Record>, Error> {
         let damaged = |problem: String| Error::Damaged { path: self.path(), problem };
-        let content = zstd::bulk::decompress(file, self.bytes.min(BYTES_MAX)).ok();
-        let content = content.filter(|content| Sha256::of(content) == self.sha256);
-        let content = content.ok_or_else(|| damaged("does not match its checksum".to_owned()))?;
+        let content = self.content(file)?;
         let records = codec::open(LAYOUT, VERSION, &content).and_then(codec::Reader::last_value::<Vec<Record>>);
         let records = records.map_err(|error| damaged(format!("cannot be read: {error}")))?;
         if records.len() as u64 != self.records {

@@ -1,6 +1,7 @@
 //! Deletes old backups, and the chunks that no backup needs.
 //!
-//! Manifests are deleted before chunks, so an interruption leaves only complete backups.
+//! Manifests are deleted before chunks, so an interruption leaves only complete backups. Nothing is deleted before the newest
+//! backup has been read back from the target, so a good backup is never replaced by a damaged one.
 
 use crate::error::Error;
 use crate::hash::Sha256;
@@ -9,7 +10,8 @@ use crate::manifest::Manifest;
 use crate::name;
 use crate::run::{Context, TRANSFERS_MAX};
 use crate::target::CHUNKS;
-use futures::future::join_all;
+use crate::verify::check_chunk;
+use futures::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
@@ -26,10 +28,16 @@ pub struct Pruned {
 
 /// Keeps the newest `keep` backups of a cluster, and all backups of other clusters.
 ///
-/// It also keeps the backup that was written last, which is not the newest if two backups have overlapped.
-pub async fn prune(context: &Context, cluster_id: &str, keep: NonZeroUsize) -> Result<Pruned, Error> {
+/// It also keeps the backup that was written last, which is not the newest if two backups have overlapped. `checked`: the chunks that
+/// the caller has just found intact, which are not read again. [`Error::Damaged`] if the newest backup is damaged.
+pub async fn prune(
+    context: &Context,
+    cluster_id: &str,
+    keep: NonZeroUsize,
+    checked: &BTreeSet<Sha256>,
+) -> Result<Pruned, Error> {
     let lock = Lock::new(context, Purpose::Prune);
-    lock.hold(delete_unneeded(context, &lock, cluster_id, keep)).await
+    lock.hold(delete_unneeded(context, &lock, cluster_id, keep, checked)).await
 }
 
 async fn delete_unneeded(
@@ -37,10 +45,14 @@ async fn delete_unneeded(
     lock: &Lock<'_>,
     cluster_id: &str,
     keep: NonZeroUsize,
+    checked: &BTreeSet<Sha256>,
 ) -> Result<Pruned, Error> {
     // The locks come first: a backup whose lock is gone has written its manifest.
     let others = lock.others().await?;
     let survey = survey(context, cluster_id, keep).await?;
+    if let Some(newest) = survey.newest.as_ref().filter(|_| !survey.old.is_empty()) {
+        check_chunks(context, newest, checked).await?;
+    }
     let backups_deleted = delete_all(lock, &survey.old).await?;
     let running = others.iter().find(|other| other.is_held_for(Purpose::Backup)).map(|other| {
         format!(
@@ -64,9 +76,20 @@ async fn delete_unneeded(
     Ok(Pruned { backups_deleted, chunks_deleted, warning })
 }
 
+async fn check_chunks(context: &Context, manifest: &Manifest, checked: &BTreeSet<Sha256>) -> Result<(), Error> {
+    let unchecked: Vec<_> = manifest.chunks.iter().filter(|chunk| !checked.contains(&chunk.sha256)).collect();
+    for batch in unchecked.chunks(TRANSFERS_MAX) {
+        let checks: Vec<_> = batch.iter().map(|chunk| check_chunk(context, **chunk)).collect();
+        try_join_all(checks).await?;
+    }
+    Ok(())
+}
+
 /// What the manifests say.
 #[derive(Default)]
 struct Survey {
+    /// The cluster's newest readable manifest.
+    newest: Option<Manifest>,
     /// The paths of the manifests to delete.
     old: Vec<String>,
     /// The chunks of the other manifests.
@@ -98,6 +121,9 @@ async fn survey(context: &Context, cluster_id: &str, keep: NonZeroUsize) -> Resu
             survey.old.push(path);
         } else {
             survey.needed.extend(manifest.chunks.iter().map(|chunk| chunk.sha256));
+        }
+        if is_own {
+            survey.newest.get_or_insert(manifest);
         }
     }
     Ok(survey)

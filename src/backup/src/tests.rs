@@ -4,7 +4,7 @@ mod fakes;
 
 use crate::chunk::Chunk;
 use crate::manifest::Manifest;
-use crate::{Context, Error, Pruned, back_up, prune, restore, verify};
+use crate::{Context, Error, Pruned, back_up, restore, verify};
 use bytes::Bytes;
 use cluster_base::environment::lock;
 use fakes::{Faults, Fresh, Memory, Original};
@@ -62,6 +62,10 @@ fn assert_restored(fresh: &Fresh, original: &Original) {
         found.sort();
         assert_eq!(found, expected, "partition {index}");
     }
+}
+
+async fn prune(context: &Context, cluster_id: &str, keep: NonZeroUsize) -> Result<Pruned, Error> {
+    crate::prune(context, cluster_id, keep, &Default::default()).await
 }
 
 /// Verifies every backup, and returns their names.
@@ -303,5 +307,44 @@ async fn the_layouts_of_chunks_and_manifests_are_stable() {
     golden::check("backup-manifest-v2", &manifest.encode());
     for name in ["backup-manifest-v1", "backup-manifest-v2"] {
         assert_eq!(Manifest::decode("golden", &golden::read(name)).unwrap().0, manifest);
+    }
+}
+
+/// An empty file, a truncated one, and a flipped bit.
+const DAMAGES: [fn(&mut Vec<u8>); 3] =
+    [Vec::clear, |file| file.truncate(file.len() / 2), |file| *file.last_mut().unwrap() ^= 1];
+
+fn damage_file(memory: &Memory, path: &str, damage: fn(&mut Vec<u8>)) {
+    let mut file = memory.remove(path).unwrap().to_vec();
+    damage(&mut file);
+    memory.write(path, file.into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_chunk_is_replaced_instead_of_reused() {
+    for damage in DAMAGES {
+        let (memory, context) = Memory::create();
+        let original = original(3, 0..100);
+        for chunk in back_up(&context, &original).await.unwrap().manifest.chunks {
+            damage_file(&memory, &chunk.path(), damage);
+            let written = back_up(&context, &original).await.unwrap();
+            assert_eq!((written.chunks_repaired, written.chunks_written), (1, 1));
+            assert_eq!(verify_all(&context).await.len(), 2, "the older backup is repaired too");
+            crate::prune(&context, "one", ONE, &written.reused).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_good_backup_is_not_pruned_in_favour_of_a_damaged_one() {
+    for damage in DAMAGES {
+        let (memory, context) = Memory::create();
+        let good = back_up(&context, &original(3, 0..100)).await.unwrap().manifest;
+        let newer = back_up(&context, &original(3, 0..101)).await.unwrap();
+        let added = newer.manifest.chunks.iter().find(|chunk| !good.chunks.contains(chunk)).unwrap();
+        damage_file(&memory, &added.path(), damage);
+        let pruned = crate::prune(&context, "one", ONE, &newer.reused).await;
+        assert!(matches!(pruned, Err(Error::Damaged { .. })), "{pruned:?}");
+        verify(&context, Some(&good.name)).await.unwrap();
     }
 }

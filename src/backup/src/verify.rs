@@ -37,6 +37,12 @@ pub async fn require(context: &Context, path: &str) -> Result<Bytes, Error> {
     context.get(path).await?.ok_or_else(|| Error::Damaged { path: path.to_owned(), problem: "is missing".to_owned() })
 }
 
+/// Reads a chunk's file, and compares it with its hash.
+pub async fn check_chunk(context: &Context, chunk: ChunkReference) -> Result<(), Error> {
+    let file = require(context, &chunk.path()).await?;
+    context.tasks.blocking(move || chunk.content(&file).map(drop)).await
+}
+
 /// Returns the name of the wanted backup if it exists, or that of the newest one.
 pub async fn choose(context: &Context, wanted: Option<&str>) -> Result<String, Error> {
     let names: Vec<String> = name::list_backups(context).await?.into_iter().map(|backup| backup.name).collect();

@@ -98,13 +98,18 @@ async fn back_up_and_prune(arguments: &Arguments, context: Context) -> Outcome {
     } else {
         back_up_directories(arguments, &context).await?
     };
-    let Written { manifest, chunks_written, bytes_written, unreported } = written;
+    let Written { manifest, reused, chunks_repaired, chunks_written, bytes_written, unreported } = written;
     let mut summary = Summary::of(&manifest);
     summary.chunks_written = Some(chunks_written);
     summary.bytes_written = Some(bytes_written);
     summary.warnings.extend(unreported.map(|why| format!("the cluster's metric does not show this backup: {why}")));
+    if chunks_repaired > 0 {
+        summary.warnings.push(format!(
+            "replaced damaged chunks in the target: {chunks_repaired}; check its storage, and verify the older backups"
+        ));
+    }
     if let Some(keep) = arguments.keep {
-        let pruned = prune(&context, &manifest.metadata.cluster_id, keep).await.map_err(|error| {
+        let pruned = prune(&context, &manifest.metadata.cluster_id, keep, &reused).await.map_err(|error| {
             let Failure { exit, message } = backups::failure(error);
             Failure::new(exit, format!("wrote backup {}, but could not delete old backups: {message}", manifest.name))
         })?;

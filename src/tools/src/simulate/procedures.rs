@@ -77,7 +77,13 @@ async fn run(
             hourmark_node::open_stopped_nodes(nodes, MissingPartitions::Reject).await?
         }
         Procedure::Prune => {
-            hourmark_backup::prune(&context, &last_backup().metadata.cluster_id, NonZeroUsize::MIN).await?;
+            hourmark_backup::prune(
+                &context,
+                &last_backup().metadata.cluster_id,
+                NonZeroUsize::MIN,
+                &Default::default(),
+            )
+            .await?;
             return Ok(());
         }
         Procedure::Restore => {
