@@ -19,11 +19,12 @@ use futures::FutureExt as _;
 use futures::future::{join, join_all};
 use hourmark_ingest::Permit;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_model::format::{Part, SourceDefinition, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{Part, SourceDefinition, SourceFence, SourceId, SourceRange, TopicOffsets};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -82,6 +83,8 @@ pub struct PartitionProgress {
 pub struct Reader {
     name: String,
     definition: SourceDefinition,
+    /// The stamp of its ranges.
+    revision: AtomicU64,
     writer: Arc<Writer>,
     stored: Arc<dyn StoredOffsets>,
     progress: Mutex<Progress>,
@@ -134,12 +137,24 @@ impl Reader {
         writer: Arc<Writer>,
         stored: Arc<dyn StoredOffsets>,
     ) -> Reader {
-        Reader { name: name.to_owned(), definition, writer, stored, progress: Mutex::default() }
+        Reader {
+            name: name.to_owned(),
+            definition,
+            revision: AtomicU64::new(0),
+            writer,
+            stored,
+            progress: Mutex::default(),
+        }
     }
 
     /// Returns the definition that it reads.
     pub fn definition(&self) -> &SourceDefinition {
         &self.definition
+    }
+
+    /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](SourceFence).
+    pub fn confirm(&self, revision: u64) {
+        self.revision.store(revision, Ordering::Relaxed);
     }
 
     /// Returns how far it is.
@@ -241,7 +256,7 @@ impl Reader {
         }
         for chunk in &round.chunks {
             for (partition, range) in offsets.advance(chunk.topic_partition, chunk.end) {
-                round.parts.entry(partition).or_default().push(part(self.definition.id, chunk, partition, range));
+                round.parts.entry(partition).or_default().push(self.part(chunk, partition, range));
             }
         }
         round
@@ -307,6 +322,15 @@ impl Reader {
         Ok(round)
     }
 
+    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>) -> Part {
+        let range = SourceRange { source: self.definition.id, topic_partition: chunk.topic_partition, offsets };
+        let identity = Some(SourceFence::stamp(&range, self.revision.load(Ordering::Relaxed)));
+        match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
+            Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
+            None => Part { identity, events: 0, batch: Bytes::new() },
+        }
+    }
+
     async fn commit(&self, round: Round) -> Result<(), String> {
         let Round { chunks, parts, permits, .. } = round;
         self.writer.commit(parts).await?;
@@ -353,14 +377,6 @@ impl Reader {
             tracing::warn!(source = self.name, error, "cannot read the source; retrying");
         }
         progress.error = Some(error);
-    }
-}
-
-fn part(source: SourceId, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>) -> Part {
-    let identity = Some(SourceRange { source, topic_partition: chunk.topic_partition, offsets }.identity());
-    match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
-        Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
-        None => Part { identity, events: 0, batch: Bytes::new() },
     }
 }
 

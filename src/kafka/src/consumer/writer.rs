@@ -3,13 +3,17 @@
 use super::decode::{Chunk, Decoder};
 use crate::bad_records::BadRecords;
 use crate::values::Mapper;
+use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Environment, lock};
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{Append, Intake, Lane};
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
-use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part};
+use hourmark_model::format::{
+    Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE,
+    SourceFence,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -36,6 +40,17 @@ impl Writer {
     pub fn new(environment: &Environment, intake: Intake, append: Arc<dyn Append>, bad_records: BadRecords) -> Writer {
         let edge = OnceLock::new();
         Writer { environment: environment.clone(), intake, append, bad_records, edge, sequences: Mutex::default() }
+    }
+
+    /// Appends a fence to every partition. The error names the partitions that have not confirmed it.
+    pub async fn fence(&self, fence: SourceFence) -> Result<(), String> {
+        let part = Part { identity: Some(fence.identity()), events: 0, batch: Bytes::new() };
+        // An entry without a time leaves an empty cluster empty, so that it still accepts a restore.
+        let append = |partition| self.append_entry(partition, Lane::Live, 0, vec![part.clone()]);
+        let errors = join_all(self.partitions().into_iter().map(append)).await.into_iter().filter_map(Result::err);
+        // A partition accepts no range during a restore, and the restore may be waiting for this source to be removed.
+        let errors: Vec<String> = errors.filter(|error| !error.contains(RESTORING_MESSAGE)).collect();
+        if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
     }
 
     pub(super) fn partitions(&self) -> BTreeSet<PartitionId> {
@@ -92,21 +107,27 @@ impl Writer {
 
     /// One entry at a time, because a range that overtakes its predecessor would be rejected.
     async fn append_all(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
+        let append = |entry| self.append_entry(partition, lane, self.environment.clock.stamp_ms(), entry);
         let mut entry = Vec::new();
         let mut bytes = 0;
         for part in parts {
             bytes += PART_HEADER_BYTES + part.batch.len();
             entry.push(part);
             if bytes >= ENTRY_BYTES_TARGET {
-                self.append_entry(partition, lane, std::mem::take(&mut entry)).await?;
+                append(std::mem::take(&mut entry)).await?;
                 bytes = 0;
             }
         }
-        if entry.is_empty() { Ok(()) } else { self.append_entry(partition, lane, entry).await }
+        if entry.is_empty() { Ok(()) } else { append(entry).await }
     }
 
-    async fn append_entry(&self, partition: PartitionId, lane: Lane, parts: Vec<Part>) -> Result<(), String> {
-        let stamp_ms = self.environment.clock.stamp_ms();
+    async fn append_entry(
+        &self,
+        partition: PartitionId,
+        lane: Lane,
+        stamp_ms: u64,
+        parts: Vec<Part>,
+    ) -> Result<(), String> {
         let edge = *self.edge.get_or_init(|| self.environment.entropy.next_u128());
         let entry = EventsEntry { edge, edge_sequence: self.next_sequence(partition), stamp_ms, parts };
         let deadline = Instant::now() + self.intake.settings().deadline;
@@ -121,7 +142,7 @@ impl Writer {
             }
         }
         if accepted < entry.parts.len() {
-            return Err(format!("Hourmark partition {partition} has other offsets, probably from an earlier reader"));
+            return Err(format!("Hourmark partition {partition} has other offsets, or the source was paused"));
         }
         Ok(())
     }

@@ -21,6 +21,9 @@ pub const LEVEL_KAFKA: u16 = 6;
 /// source definitions, and the time of the last backup in the metadata.
 pub const LEVEL_BACKUPS: u16 = 7;
 
+/// [Fences](super::SourceFence) for sources.
+pub const LEVEL_FENCES: u16 = 8;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

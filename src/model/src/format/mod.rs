@@ -20,6 +20,7 @@ mod rollup;
 mod scan;
 mod series;
 mod source;
+mod source_fence;
 mod stored_at;
 mod token;
 
@@ -37,7 +38,8 @@ pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
 pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
 pub use level::{
-    FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_KAFKA, LEVEL_SCANS,
+    FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_KAFKA,
+    LEVEL_SCANS,
 };
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
@@ -56,5 +58,6 @@ pub use source::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
     SourceRange, TopicOffsets,
 };
+pub use source_fence::SourceFence;
 pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

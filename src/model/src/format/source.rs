@@ -8,6 +8,7 @@
 //! | producer | two spaces, `source `, the source's ID in 16 hexadecimal digits, `/`, and the topic partition in decimal |
 //! | sequence | the first offset |
 //! | body hash | the offset after the last one |
+//! | earliest time | a revision of the definitions in which the source is active, see [`SourceFence`](super::SourceFence) |
 
 use super::codec::{self, Error};
 use crate::domain::{Identity, ProducerId, SLOTS, SOURCE_PREFIX, Sequence, TimeLimits};

@@ -35,13 +35,21 @@ impl Definitions {
         &self,
         edit: impl Fn(&mut SourceDefinitions) -> Result<T, SourceError> + Send + Sync,
     ) -> Result<T, SourceError> {
+        Ok(self.revise(edit).await?.1)
+    }
+
+    /// Like [`Definitions::change`], and also returns the revision that has the result.
+    pub async fn revise<T: Send>(
+        &self,
+        edit: impl Fn(&mut SourceDefinitions) -> Result<T, SourceError> + Send + Sync,
+    ) -> Result<(u64, T), SourceError> {
         let deadline = Instant::now() + DECISION_TIMEOUT;
         while Instant::now() < deadline {
             let (revision, mut definitions) = self.get();
             let outcome = edit(&mut definitions)?;
             let changed = self.cluster.change_sources(revision, definitions.encode(), deadline).await;
-            if changed.map_err(|error| SourceError::Unavailable(error.to_string()))?.is_some() {
-                return Ok(outcome);
+            if let Some(revision) = changed.map_err(|error| SourceError::Unavailable(error.to_string()))? {
+                return Ok((revision, outcome));
             }
             sleep(CONFLICT_PAUSE).await;
         }

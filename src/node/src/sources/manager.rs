@@ -8,11 +8,13 @@ use futures::future::join_all;
 use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
-use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic};
+use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::{
-    Brokers, LEVEL_KAFKA, Sasl, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets,
+    Brokers, LEVEL_FENCES, LEVEL_KAFKA, Sasl, SourceDefinition, SourceDefinitions, SourceFence, SourceId, SourceMode,
+    TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -23,6 +25,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 
 pub struct Manager {
     pub definitions: Definitions,
+    pub writer: Arc<Writer>,
 }
 
 #[async_trait]
@@ -55,24 +58,42 @@ impl SourceManager for Manager {
             SourceAction::ResumeAt { partition, offset } => {
                 checked_start(&self.offsets_of(&known, Position::End).await?, partition, offset)?
             }
-            SourceAction::Pause | SourceAction::Resume | SourceAction::Remove => TopicOffsets::new(),
+            SourceAction::Resume => TopicOffsets::new(),
+            SourceAction::Pause => return self.pause(name, known.id).await,
+            SourceAction::Remove => return self.remove(name, known.id).await,
         };
-        let changed = self.definitions.change(|sources| {
-            let source = sources.0.get_mut(name).filter(|source| source.id == known.id).ok_or_else(not_found)?;
-            match action {
-                SourceAction::Pause => source.mode = SourceMode::Paused,
-                SourceAction::Resume | SourceAction::ResumeSkippingMissing | SourceAction::ResumeAt { .. } => {
-                    resume(source, &earliest);
-                }
-                SourceAction::Remove => drop(sources.0.remove(name)),
-            }
-            Ok(())
-        });
-        changed.await
+        self.definitions.change(|sources| find(sources, name, known.id).map(|source| resume(source, &earliest))).await
     }
 }
 
 impl Manager {
+    /// Pauses a source, and returns when no partition accepts its ranges any more.
+    async fn pause(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
+        let paused =
+            self.definitions.revise(|sources| find(sources, name, id).map(|source| source.mode = SourceMode::Paused));
+        let (revision, ()) = paused.await?;
+        if self.definitions.cluster.feature_level() < LEVEL_FENCES {
+            tracing::warn!(source = name, "records in flight may still count, because some nodes are not upgraded yet");
+            return Ok(());
+        }
+        self.writer.fence(SourceFence { source: id, revision }).await.map_err(|pending| {
+            SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
+        })
+    }
+
+    /// The definition goes last, so that a command that fails can be repeated.
+    async fn remove(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
+        self.pause(name, id).await?;
+        let removed = self.definitions.change(|sources| {
+            if find(sources, name, id)?.mode != SourceMode::Paused {
+                return Err(SourceError::Unavailable(format!("source {name} was resumed during its removal")));
+            }
+            sources.0.remove(name);
+            Ok(())
+        });
+        removed.await
+    }
+
     /// Checks a request against the brokers, and returns the definition of a new source.
     async fn define(&self, request: SourceRequest) -> Result<SourceDefinition, SourceError> {
         let SourceRequest { brokers: addresses, topic, from, tls, ca, sasl, fields, exclude } = request;
@@ -167,6 +188,15 @@ impl Manager {
             partitions: partitions.chain(idle).collect(),
         }
     }
+}
+
+/// Fails if the name now belongs to another source.
+fn find<'a>(
+    sources: &'a mut SourceDefinitions,
+    name: &str,
+    id: SourceId,
+) -> Result<&'a mut SourceDefinition, SourceError> {
+    sources.0.get_mut(name).filter(|source| source.id == id).ok_or_else(|| SourceError::NotFound(name.to_owned()))
 }
 
 fn login(SaslRequest { mechanism, username, password }: SaslRequest) -> Sasl {

@@ -30,6 +30,7 @@ pub fn start(
     gauges: &GaugeCollector,
 ) -> (Arc<Supervisor>, Endpoints) {
     let definitions = Definitions { cluster: cluster.clone(), environment: environment.clone() };
-    let supervisor = Supervisor::start(definitions.clone(), store.clone(), writer, gauges.clone());
-    (supervisor, source_endpoints(Arc::new(Manager { definitions })))
+    let writer = Arc::new(writer);
+    let supervisor = Supervisor::start(definitions.clone(), store.clone(), writer.clone(), gauges.clone());
+    (supervisor, source_endpoints(Arc::new(Manager { definitions, writer })))
 }

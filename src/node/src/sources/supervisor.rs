@@ -40,12 +40,11 @@ impl Supervisor {
     pub(super) fn start(
         definitions: Definitions,
         store: Store,
-        writer: Writer,
+        writer: Arc<Writer>,
         gauges: GaugeCollector,
     ) -> Arc<Supervisor> {
         let tasks = definitions.environment.tasks.clone();
-        let supervisor =
-            Arc::new(Supervisor { definitions, store, writer: Arc::new(writer), running: Mutex::default() });
+        let supervisor = Arc::new(Supervisor { definitions, store, writer, running: Mutex::default() });
         let polling = supervisor.clone();
         tasks.spawn("source supervisor", async move {
             loop {
@@ -78,7 +77,7 @@ impl Supervisor {
 
     /// Starts and ends readers, and returns the metrics of the sources whose home this node leads.
     fn reconcile(&self) -> BTreeMap<String, SourceGauges> {
-        let (_, SourceDefinitions(mut sources)) = self.definitions.get();
+        let (revision, SourceDefinitions(mut sources)) = self.definitions.get();
         let led = self.definitions.cluster.leaderships().borrow().clone();
         sources.retain(|_, source| led.contains_key(&self.definitions.home(source.id)));
 
@@ -91,7 +90,10 @@ impl Supervisor {
             let is_active = source.mode == SourceMode::Active;
             let mut gauge = SourceGauges { is_paused: source.mode == SourceMode::Paused, ..SourceGauges::default() };
             if is_active {
-                let progress = running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader.progress();
+                let reader = &running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader;
+                // The source may have been paused and resumed since the last poll.
+                reader.confirm(revision);
+                let progress = reader.progress();
                 gauge.is_running = progress.is_running;
                 gauge.lag_records = progress.lag();
             }

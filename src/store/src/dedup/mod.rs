@@ -249,9 +249,7 @@ impl Identities {
         let verdicts = envelope.identities.iter().map(|identity| match identity {
             Some(identity) if identity.producer.is_of_bodies() => self.judge_by_body(offset, identity),
             Some(identity) => match SourceRange::offsets_of(identity) {
-                Some(range) => {
-                    sources::judge(&mut self.producers, identity.producer.as_str().as_bytes(), range, offset)
-                }
+                Some(range) => sources::judge(&mut self.producers, identity, range, offset),
                 None => self.judge(offset, identity),
             },
             None => DedupResult::Accepted,

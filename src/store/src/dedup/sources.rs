@@ -1,23 +1,30 @@
 //! The offsets of sources: for each topic partition, the next offset whose events this partition needs. Pure.
 //!
 //! An offset is the floor of an empty window in the table of producers, so it is stored, snapshotted and digested like any other window.
-//! It is never forgotten, and a full table does not reject it: only an admin can add sources.
+//! It is never forgotten, and a full table does not reject it: only an admin can add sources. A source's [fence](SourceFence) is one more
+//! such window. Backups leave it out, because another cluster counts its own revisions.
 
 use super::sequence_windows::{SequenceWindows, Slot};
-use hourmark_model::domain::DedupResult;
-use hourmark_model::format::{SourceId, TopicOffsets};
+use cluster_base::planted;
+use hourmark_model::domain::{DedupResult, Identity};
+use hourmark_model::format::{SourceFence, SourceId, TopicOffsets};
 use std::ops::{Bound, Range};
 
 /// As the hour in which an owner was last seen, this keeps it from ever being idle.
 const NEVER_IDLE: u32 = u32::MAX;
 
-/// Accepts a range that continues at the stored offset, or the first range of its owner. `entry`: the offset of the log entry.
-pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, owner: &[u8], range: Range<u64>, entry: u64) -> DedupResult {
+/// Accepts a fence, or a range that is not fenced and continues at the stored offset, if any. `entry`: the offset of the log entry.
+pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, part: &Identity, range: Range<u64>, entry: u64) -> DedupResult {
+    let owner = part.producer.as_str().as_bytes();
+    let fence = SourceFence::producer_for(&part.producer).into_bytes();
     let stored = table.window(owner).map(|window| window.floor());
-    let continues =
-        stored.is_none_or(|stored| stored == range.start) || cluster_base::planted::has("overlapping-ranges");
-    if range.is_empty() || !continues {
-        return DedupResult::Expired;
+    if owner != fence {
+        let is_fenced = table.window(&fence).is_some_and(|fence| SourceFence::stamp_of(part) < fence.floor())
+            && !planted::has("ignores-fences");
+        let continues = stored.is_none_or(|stored| stored == range.start) || planted::has("overlapping-ranges");
+        if is_fenced || range.is_empty() || !continues {
+            return DedupResult::Expired;
+        }
     }
     if stored.is_none() {
         table.admit(owner, NEVER_IDLE);

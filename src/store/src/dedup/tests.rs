@@ -4,6 +4,7 @@ use super::*;
 use crate::dedup::sequence_windows::{Chunk, SequenceWindow};
 use DedupResult::{Accepted, Expired, Reused, TableFull};
 use hourmark_model::domain::{EventTime, ProducerId, Sequence};
+use hourmark_model::format::SourceFence;
 use hourmark_model::format::golden;
 
 const HOUR_MS: u64 = MS_PER_HOUR;
@@ -310,6 +311,32 @@ fn a_source_range_counts_only_if_it_continues_at_the_stored_offset() {
     assert_eq!(commit(&mut log, 2, 0, 0..4), Accepted, "another source");
     assert_eq!(log.identities.source_offsets(SourceId(1)), TopicOffsets::from([(0, 120), (10, 3)]));
     assert!(log.identities.source_offsets(SourceId(0)).is_empty());
+}
+
+#[test]
+fn a_fence_rejects_the_older_ranges_of_its_source_in_all_topic_partitions() {
+    let mut log = Log::new();
+    let fence = |revision| SourceFence { source: SourceId(1), revision }.identity();
+    let range = |source, topic_partition, offsets, revision| {
+        SourceFence::stamp(&SourceRange { source: SourceId(source), topic_partition, offsets }, revision)
+    };
+    for (identity, expected, what) in [
+        (range(1, 0, 0..10, 3), Accepted, "before the pause"),
+        (fence(4), Accepted, "the pause"),
+        (fence(2), Accepted, "a late fence of an earlier pause"),
+        (range(1, 0, 10..20, 3), Expired, "in flight"),
+        (range(1, 1, 0..20, 3), Expired, "a topic partition without an offset"),
+        (range(2, 0, 0..20, 3), Accepted, "another source"),
+        (range(1, 0, 10..15, 5), Accepted, "resumed"),
+        (fence(4), Accepted, "a late repeat of the pause"),
+        (range(1, 0, 15..17, 5), Accepted, "still resumed"),
+    ] {
+        let sequence = log.offset;
+        assert_eq!(log.entry(7, sequence, vec![Some(identity)]).verdicts().parts, [expected], "{what}");
+    }
+    let offsets = TopicOffsets::from([(0, 17)]);
+    assert_eq!(log.identities.source_offsets(SourceId(1)), offsets);
+    assert_eq!(source_offsets(log.identities.producers.owners())[&SourceId(1)], offsets);
 }
 
 #[test]
