@@ -11,10 +11,7 @@ use bytes::Bytes;
 use cluster_base::{GroupId, NodeId, PROTECTION_LEVEL, SecretHash};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
-
-/// How often to look whether all nodes have reported a change of the keys.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+use tokio::time::{Instant, timeout_at};
 
 /// Changes what protects a cluster. Cheap to clone.
 #[derive(Clone)]
@@ -51,17 +48,12 @@ impl Access {
 
     /// Waits until all members that are alive have this revision of the keys on their disks, and returns those that do not by then.
     pub async fn pending_nodes(&self, revision: u64, deadline: Instant) -> Vec<NodeId> {
-        let node = &self.node;
-        loop {
-            let mut progress = node.reports.progress(Duration::MAX);
-            progress.insert(node.id(), node.progress());
-            let is_pending = |id: &NodeId| progress.get(id).is_none_or(|known| known.keys_revision < revision);
-            let pending: Vec<NodeId> = node.state().members().into_iter().filter(is_pending).collect();
-            if Instant::now() >= deadline || !pending.iter().any(|id| node.is_alive(*id)) {
-                return pending;
-            }
-            sleep(LOOK_INTERVAL).await;
-        }
+        let is_pending = |id| {
+            let mut progress = self.node.reports.progress(Duration::MAX);
+            progress.insert(self.node.id(), self.node.progress());
+            progress.get(&id).is_none_or(|known| known.keys_revision < revision)
+        };
+        self.node.wait_for_members(is_pending, deadline).await
     }
 
     /// Stores a join token. `false` if there are too many.

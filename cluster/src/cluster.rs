@@ -90,6 +90,16 @@ impl Cluster {
         if is_known { Ok(Some(revision)) } else { Err(AppendError::Deadline) }
     }
 
+    /// Waits until all members that are alive use this revision of the settings, and returns the members that do not by then. Builds that
+    /// do not report their revision are not waited for.
+    pub async fn pending_for_settings(&self, revision: u64, deadline: Instant) -> Vec<NodeId> {
+        let is_pending = |id| match self.node.reports.applied(id) {
+            Some(applied) => applied.settings_revision < revision,
+            None => self.node.build_of(id).is_none(),
+        };
+        self.node.wait_for_members(is_pending, deadline).await
+    }
+
     /// Returns the revision and the bytes of the product's sources, as far as this node knows. At first 0 and empty.
     pub fn sources(&self) -> (u64, Bytes) {
         let sources = &self.node.state().sources;
@@ -247,11 +257,16 @@ impl Cluster {
         removal::missing_nodes(&self.node, id).await
     }
 
-    /// Removes a node for good: its replicas move to others, and it must not come back. `false` if there is no such node, or it is
-    /// the last one. On return this is decided; the status shows how far the replicas are. Check [`Cluster::missing_for_removal`]
+    /// Drains a node, and removes it permanently once no group needs it. `false` if there is no such node, or no other node can hold
+    /// its replicas. After an error the node may still be draining, and another call continues. Check [`Cluster::missing_for_removal`]
     /// first.
     pub async fn remove_node(&self, id: NodeId, deadline: Instant) -> Result<bool, AppendError> {
-        self.decide(&Command::RemoveNode { id }, deadline).await
+        removal::remove(&self.node, id, deadline).await
+    }
+
+    /// Says what an unfinished [`Cluster::remove_node`] is waiting for, if any group still needs the node.
+    pub fn pending_removal(&self, id: NodeId) -> Option<String> {
+        removal::pending(&self.node, id)
     }
 
     async fn decide(&self, command: &Command, deadline: Instant) -> Result<bool, AppendError> {

@@ -16,9 +16,13 @@ use cluster_base::{ClusterId, GroupId, Host, NodeId, NodeState, Offset, Partitio
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// How often to check whether all nodes have reported a change.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What keeps a replica from being opened.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -223,6 +227,17 @@ impl Node {
     /// Whether a message of a node has arrived lately.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.context.is_alive(node)
+    }
+
+    /// Waits until no member that is alive is pending, and returns the members that are pending by then.
+    pub async fn wait_for_members(&self, is_pending: impl Fn(NodeId) -> bool, deadline: Instant) -> Vec<NodeId> {
+        loop {
+            let pending: Vec<NodeId> = self.state().members().into_iter().filter(|id| is_pending(*id)).collect();
+            if Instant::now() >= deadline || !pending.iter().any(|id| self.is_alive(*id)) {
+                return pending;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// A node's program; `None` until it has reported to this process.

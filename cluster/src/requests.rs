@@ -193,6 +193,10 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
                     node.machine.note_address(from, &address);
                 }
                 take_report(node, from, report);
+                // After the report, so that an older report never passes for one that was made with this metadata.
+                if let Some(applied) = controller::decode_applied(&request.header) {
+                    node.reports.note_applied(from, applied);
+                }
                 // The sender compares its clock with this one.
                 envelope::answer(reply, &node.environment().clock.own_ms());
             }

@@ -119,12 +119,20 @@ pub struct Progress {
     pub has_certificate: bool,
 }
 
+/// The metadata that a node had applied before it made a [`Report`]. It follows the node's [`Progress`], except from older builds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    pub placement_version: u64,
+    pub settings_revision: u64,
+}
+
 /// The newest report of each node.
 #[derive(Debug, Default)]
 pub struct Reports {
     newest: Mutex<BTreeMap<NodeId, (Instant, Report)>>,
     builds: Mutex<BTreeMap<NodeId, Build>>,
     progress: Mutex<BTreeMap<NodeId, (Instant, Progress)>>,
+    applied: Mutex<BTreeMap<NodeId, Applied>>,
 }
 
 impl Reports {
@@ -152,6 +160,16 @@ impl Reports {
     pub fn progress(&self, age_max: Duration) -> BTreeMap<NodeId, Progress> {
         let all = lock(&self.progress);
         all.iter().filter(|(_, (at, _))| at.elapsed() <= age_max).map(|(node, (_, said))| (*node, *said)).collect()
+    }
+
+    /// Remembers which metadata a node has applied.
+    pub fn note_applied(&self, from: NodeId, applied: Applied) {
+        lock(&self.applied).insert(from, applied);
+    }
+
+    /// Returns the metadata that a node has last reported; `None` if it has not reported, or its build does not say.
+    pub fn applied(&self, node: NodeId) -> Option<Applied> {
+        lock(&self.applied).get(&node).copied()
     }
 
     /// What was last reported by each node, not older than `age_max`.

@@ -16,7 +16,7 @@ use crate::membership::silence::Silence;
 use crate::membership::state::{self, State};
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::status::{Progress, Report};
+use crate::status::{Applied, Progress, Report};
 use crate::transport::{CallError, Lane, Reply, Request, Response};
 use crate::{envelope, message};
 use bytes::Bytes;
@@ -87,10 +87,17 @@ pub async fn report(node: Arc<Node>) {
     }
 }
 
-/// This node's report, how far its log is durable, where it listens for other nodes, its build and its progress.
+/// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress and its metadata.
 fn encode_report(node: &Node) -> Bytes {
     let (log, build) = (node.context.log.synced(), &node.config().build);
-    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress()))
+    let state = node.state();
+    let applied = Applied { placement_version: state.placement_version, settings_revision: state.features.revision };
+    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress(), applied))
+}
+
+/// Decodes the last part of what [`encode_report`] has encoded.
+pub fn decode_applied(header: &[u8]) -> Option<Applied> {
+    envelope::decode::<(Report, u64, String, Build, Progress, Applied)>(header).ok().map(|(.., applied)| applied)
 }
 
 /// Decodes what [`encode_report`] has encoded. Older builds send and read only its first parts.
@@ -486,6 +493,17 @@ mod tests {
             state.apply(Command::AddNode { entry: entry.into(), node: address() });
         }
         state
+    }
+
+    #[test]
+    fn a_late_removal_is_rejected_if_the_node_may_have_replicas_again() {
+        let mut state = members(3, 3);
+        let remove = |base| Command::RemoveDrained { id: NodeId(3), base };
+        assert_eq!(state.apply(remove(1)), Outcome::Refused);
+        state.apply(Command::SetStanding { id: NodeId(3), from: NodeState::Active, to: NodeState::Draining });
+        state.apply(Command::Place { base: 1, placement: next_placement(&state).unwrap() });
+        assert_eq!(state.apply(remove(1)), Outcome::Refused);
+        assert_eq!(state.apply(remove(2)), Outcome::Done);
     }
 
     #[test]

@@ -1,16 +1,122 @@
-//! Checks that the cluster can continue without a node, before that node is removed.
+//! Removes a node once the cluster can continue without it.
 //!
-//! A removal cannot be undone, and a removed node cannot start again. If the remaining nodes are not a live majority of a group, that
-//! group can neither commit nor add members once the removed node has stopped.
+//! A removal cannot be undone, and a removed node cannot start again. So the node is drained first, and stays a member for as long as any
+//! group counts its vote. A removal that is interrupted leaves only a draining node.
 
+use crate::membership::command::{Command, Outcome};
+use crate::membership::machine;
+use crate::membership::state::State;
 use crate::node::Node;
-use cluster_base::{GroupId, NodeId, NodeState};
+use crate::partition::AppendError;
+use cluster_base::label::GroupLabel;
+use cluster_base::{GroupId, NodeId, NodeState, planted};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How often to check whether enough nodes have responded.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The feature level of [`Command::RemoveDrained`].
+const REMOVE_DRAINED_LEVEL: u16 = 8;
+
+/// The most groups that a message lists.
+const GROUPS_LISTED_MAX: usize = 8;
+
+/// Drains a node, and removes it when no group needs it. Returns false if it is unknown, or no other node can hold its replicas.
+pub async fn remove(node: &Node, id: NodeId, deadline: Instant) -> Result<bool, AppendError> {
+    if planted::has("removes-needed-node") {
+        return decide(node, &Command::RemoveNode { id }, deadline).await;
+    }
+    for from in [NodeState::Active, NodeState::Away] {
+        if decide(node, &Command::SetStanding { id, from, to: NodeState::Draining }, deadline).await? {
+            break;
+        }
+    }
+    let drained = Instant::now();
+    loop {
+        let state = node.state();
+        if !state.nodes.contains_key(&id) || state.takers().contains(&id) {
+            return Ok(false);
+        }
+        if state.node_state(id) == NodeState::Left {
+            return Ok(true);
+        }
+        if groups_that_need(node, &state, id, drained.elapsed()).is_empty() {
+            let command = match state.features.level {
+                REMOVE_DRAINED_LEVEL.. => Command::RemoveDrained { id, base: state.placement_version },
+                _ => Command::RemoveNode { id },
+            };
+            if decide(node, &command, deadline).await? {
+                return Ok(true);
+            }
+        }
+        if Instant::now() >= deadline {
+            return Err(AppendError::Deadline);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Says what the removal of a node is waiting for; `None` if the node is not draining, or no group needs it.
+pub fn pending(node: &Node, id: NodeId) -> Option<String> {
+    let state = node.state();
+    let groups = groups_that_need(node, &state, id, Duration::MAX);
+    if state.node_state(id) != NodeState::Draining || groups.is_empty() {
+        return None;
+    }
+    let mut names: Vec<String> =
+        groups.iter().take(GROUPS_LISTED_MAX).map(|group| GroupLabel(*group).to_string()).collect();
+    names.extend((groups.len() > names.len()).then(|| format!("and {} more", groups.len() - names.len())));
+    let mut text = format!("{} is still needed by {}", node.label(id), names.join(", "));
+    let down = state.takers().into_iter().filter(|other| !node.is_alive(*other));
+    let down: Vec<String> = down.map(|other| node.label(other).to_string()).collect();
+    if !down.is_empty() {
+        text += &format!("; start or drain the nodes that are down: {}", down.join(", "));
+    }
+    Some(text)
+}
+
+/// Returns whether the command had an effect. This node has applied it by then, unless the command has removed this node.
+async fn decide(node: &Node, command: &Command, deadline: Instant) -> Result<bool, AppendError> {
+    let appended = node.append(GroupId::METADATA, machine::encode_command(command), deadline).await?;
+    let applied = || node.replica_of(GroupId::METADATA)?.view().applied.map(|applied| applied.offset);
+    while applied() < Some(appended.offset) && !node.has_left() {
+        if Instant::now() >= deadline {
+            return Err(AppendError::Deadline);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(machine::decode_outcome(&appended.answer).is_ok_and(|outcome| outcome == Outcome::Done))
+}
+
+/// Returns the groups in which a node votes or may get a vote, and those without a report of at most `age_max`.
+fn groups_that_need(node: &Node, state: &State, id: NodeId, age_max: Duration) -> Vec<GroupId> {
+    // As a leader, a node with an older placement could add the node again.
+    let is_behind = |other: &NodeId| {
+        node.is_alive(*other)
+            && node.reports.applied(*other).is_some_and(|applied| applied.placement_version < state.placement_version)
+    };
+    let behind: BTreeSet<NodeId> = state.members().into_iter().filter(is_behind).collect();
+    let mut reports = node.reports.fresh(age_max.min(node.config().alive_timeout));
+    reports.insert(node.id(), node.report());
+
+    let mut groups = Vec::new();
+    let metadata = node.replica_of(GroupId::METADATA).map(|replica| replica.view());
+    if metadata.is_none_or(|view| view.all_voters().contains(&id) || view.committed_voters.contains(&id)) {
+        groups.push(GroupId::METADATA);
+    }
+    for (partition, placed) in &state.placement {
+        let led = reports.values().flat_map(|report| &report.led).filter(|led| led.partition == *partition);
+        let is_released = led
+            .max_by_key(|led| led.term)
+            .is_some_and(|led| !led.is_member(id) && !led.voters.iter().any(|voter| behind.contains(voter)));
+        if placed.contains(&id) || !is_released {
+            groups.push(GroupId::from(*partition));
+        }
+    }
+    groups
+}
 
 /// Returns the nodes that must be running before `removed` can be removed; empty if the removal is safe.
 ///

@@ -124,6 +124,13 @@ pub enum Command {
         /// When it began, in ms since 1970.
         began_ms: u64,
     },
+    /// Like [`Command::RemoveNode`], unless the node may have been given replicas again. Needs level 8.
+    RemoveDrained {
+        /// The node.
+        id: NodeId,
+        /// The version of the placement under which no group needed the node.
+        base: u64,
+    },
 }
 
 /// Bytes that may contain credentials, and that `Debug` therefore leaves out.

@@ -445,6 +445,7 @@ mod tests {
     #[test]
     fn the_time_of_the_last_backup_never_goes_back_and_follows_the_earlier_layouts() {
         assert_eq!(hex(&encode_command(&Command::RecordBackup { began_ms: 9 })), "010f09");
+        assert_eq!(hex(&encode_command(&Command::RemoveDrained { id: NodeId(2), base: 3 })), "01100203");
         let position = LogPosition { term: Term(2), leader: NodeId(1), offset: Offset(300) };
         let mut stored = Stored { position, membership: Bytes::new(), state: State::default(), node: NodeId(2) };
         stored.state.sources.revision = 1;

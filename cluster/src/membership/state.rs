@@ -110,7 +110,10 @@ impl State {
                 _ => Outcome::Refused,
             },
             Command::SetStanding { id, from, to } => self.set_node_state(id, from, to),
-            Command::RemoveNode { id } => self.remove_node(id),
+            Command::RemoveDrained { id, base } if base != self.placement_version || self.takers().contains(&id) => {
+                Outcome::Refused
+            }
+            Command::RemoveNode { id } | Command::RemoveDrained { id, .. } => self.remove_node(id),
             Command::Place { base, placement } => self.place(base, placement),
             Command::RaiseLevel { members, .. } if !self.members().is_subset(&members) => Outcome::Refused,
             Command::RaiseLevel { level, .. } => {

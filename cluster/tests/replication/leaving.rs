@@ -1,6 +1,8 @@
 //! Nodes that are removed or drained.
 
-use super::support::{Node, Place, agree, deadline, eventually, fully_replicated, members_are_saved};
+use super::support::{
+    Node, Place, agree, deadline, eventually, fully_replicated, members_are_saved, start_replicated, three_places,
+};
 use super::{holds, holds_at_most};
 use cluster::{NodeId, NodeState, PartitionId, PartitionStatus};
 use std::collections::BTreeSet;
@@ -68,6 +70,52 @@ fn a_node_that_drains_holds_nothing_and_once_removed_it_stops() {
         }
         Err(refused) => assert!(matches!(refused, cluster::Error::Left { node, .. } if node == first), "{refused:?}"),
     }
+}
+
+fn remove(through: &Node, id: NodeId) {
+    eventually("the node is removed", || {
+        through.block_on(through.cluster.remove_node(id, deadline())).map(|is_removed| assert!(is_removed))
+    });
+}
+
+#[test]
+fn nodes_can_be_stopped_as_soon_as_their_removal_has_returned() {
+    let places = three_places(|_| {});
+    let mut nodes = start_replicated(&places);
+    (0..30).for_each(|number| drop(nodes[0].append(0, number).unwrap()));
+    for _ in 0..2 {
+        let removed = nodes.remove(0);
+        remove(&nodes[0], removed.cluster.node_id());
+        removed.kill();
+    }
+    let last = &nodes[0];
+    (30..60).for_each(|number| drop(last.append(0, number).unwrap()));
+    assert_eq!(last.toy(0).state().numbers.len(), 60);
+    assert_eq!(last.block_on(last.cluster.remove_node(last.cluster.node_id(), deadline())), Ok(false));
+}
+
+#[test]
+fn a_removal_that_cannot_finish_says_why_and_its_node_can_restart() {
+    let places = three_places(|_| {});
+    let mut nodes = start_replicated(&places);
+    members_are_saved(&places);
+    let [needed, dead] = [1, 2].map(|index| nodes[index].cluster.node_id());
+    nodes.remove(2).kill();
+    eventually("the node is missed", || {
+        (!nodes.iter().any(|node| node.cluster.is_alive(dead))).then_some(()).ok_or(dead)
+    });
+    eventually("the removal is pending", || {
+        let soon = tokio::time::Instant::now() + Duration::from_secs(1);
+        assert!(nodes[0].block_on(nodes[0].cluster.remove_node(needed, soon)).is_err());
+        let pending = nodes[0].cluster.pending_removal(needed).unwrap_or_default();
+        (pending.contains("partition 0") && pending.contains("nodes that are down")).then_some(()).ok_or(pending)
+    });
+
+    nodes.remove(1).kill();
+    nodes.push(places[1].start());
+    nodes[0].append(0, 1).unwrap();
+    nodes.push(places[2].start());
+    remove(&nodes[0], needed);
 }
 
 fn held_by(nodes: &[Node], partition: u16) -> &Node {

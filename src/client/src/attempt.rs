@@ -114,6 +114,8 @@ async fn read(base: &str, mut response: Response) -> Result<Reply, Failed> {
     Err(match reply.problem() {
         // Only an operator can make room for more apps, so a retry would just delay the message that says so.
         Some(problem) if problem.code == "too_many_apps" => return Ok(reply),
+        // The caller shows the progress, and repeats the request.
+        Some(problem) if problem.code == "removal_pending" => return Ok(reply),
         Some(ErrorResponse { status, code, detail, .. }) => {
             Failed { why: format!("{status} {code}: {detail}"), pause, cause: Cause::Passing }
         }

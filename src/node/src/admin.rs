@@ -148,6 +148,10 @@ impl Source for NodeSource {
         self.cluster.remove_node(node, deadline).await.map_err(|error| error.to_string())
     }
 
+    fn pending_removal(&self, node: NodeId) -> Option<String> {
+        self.cluster.pending_removal(node)
+    }
+
     async fn busiest_apps(&self, prefix: &str, apps_max: usize) -> String {
         self.query.scrape(prefix, apps_max).await
     }

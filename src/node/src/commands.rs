@@ -6,7 +6,7 @@ use super::outcomes::{self, OutcomeRequest};
 use async_trait::async_trait;
 use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use hourmark_model::domain::{
     Coverage, DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, SLOTS,
     Selection, Sequence, TimeLimits, Window,
@@ -149,6 +149,12 @@ impl Commands {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
+    /// If a command applies new settings, waits a little for all nodes, which check events against their own copy. Returns those that lack it.
+    async fn pending_for_settings(&self, command: &Command) -> Vec<NodeId> {
+        let Command::Erase(Selection::Expired(expiry)) = command else { return Vec::new() };
+        self.cluster.pending_for_settings(expiry.revision, Instant::now() + REPLICAS_TIMEOUT).await
+    }
+
     /// The part of a selection that each partition has.
     fn split(&self, selection: &Selection) -> Vec<(PartitionId, Selection)> {
         let Selection::Named(apps) = selection else {
@@ -174,8 +180,10 @@ impl Eraser for Commands {
             };
             self.give_to(partition, part, identity.clone())
         });
+        let (outcomes, behind) = join(join_all(parts), self.pending_for_settings(&command)).await;
         let mut all = Outcome::default();
-        for outcome in join_all(parts).await {
+        all.pending_nodes.extend(behind);
+        for outcome in outcomes {
             let outcome = outcome?;
             all.erased += outcome.erased;
             all.is_repeat |= outcome.is_repeat;

@@ -8,7 +8,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::process::{quoted, tell};
 use crate::runtime::block_on;
 use hourmark_api::{NodeChange, NodeState};
-use hourmark_client::{Client, Method};
+use hourmark_client::{Client, Error, Method};
 use std::io::IsTerminal as _;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -56,7 +56,8 @@ pub struct DrainArguments {
 /// If the node or its disk is permanently lost, use --force. The cluster then rebuilds the node's replicas from the
 /// remaining ones. In a terminal, the command prompts for confirmation if the node is still running.
 ///
-/// The cluster rejects any removal that would leave it without a live majority.
+/// The cluster rejects any removal that would leave it without a live majority. The command returns when the cluster
+/// no longer needs the node, so you can stop the node immediately afterwards.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -76,6 +77,9 @@ pub struct RemoveArguments {
     yes: bool,
     #[command(flatten)]
     connection: Connection,
+    /// Maximum time to wait for the replicas to move. After a timeout, the node keeps draining and is not removed
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = timeout)]
+    timeout: Duration,
 }
 
 /// Drains a node and prints how many partitions it still holds.
@@ -110,9 +114,29 @@ async fn remove_node(arguments: &RemoveArguments) -> Outcome {
         confirm::ask(&format!("{name} is running. Remove it permanently?"))?;
     }
     let path = format!("/v1/nodes/{}?force={}", node.id, arguments.force);
-    let _: NodeChange = client.change(Method::Delete, &path, ANSWER_TIMEOUT).await?;
+    request_until_removed(&client, &path, Instant::now() + arguments.timeout).await?;
     tell(format_args!("removed {name} from the cluster"));
     Ok(())
+}
+
+/// Each request waits for some seconds on the node, so this loop needs no pause.
+async fn request_until_removed(client: &Client, path: &str, give_up: Instant) -> Outcome {
+    let mut printed = None;
+    loop {
+        let pending = match client.change::<NodeChange>(Method::Delete, path, ANSWER_TIMEOUT).await {
+            Ok(_) => return Ok(()),
+            Err(Error::Refused(response)) if response.code == "removal_pending" => response.detail,
+            Err(error) => return Err(error.into()),
+        };
+        if Instant::now() >= give_up {
+            let advice = "The node is draining, and is not removed yet. Keep its data, and run the command again.";
+            return Err(Failure::new(Exit::Failed, format!("timed out: {pending}\n{advice}")));
+        }
+        if printed.as_ref() != Some(&pending) {
+            tell(format_args!("waiting: {pending}"));
+            printed = Some(pending);
+        }
+    }
 }
 
 async fn wait_until_empty(client: &Client, view: &ClusterView, node: &NodeView, arguments: &DrainArguments) -> Outcome {

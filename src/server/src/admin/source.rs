@@ -54,6 +54,11 @@ pub trait Source: Send + Sync + 'static {
     /// Removes a node for good. Returns `false` if there is no such node, or if it is the last one.
     async fn remove_node(&self, node: NodeId) -> Result<bool, String>;
 
+    /// Says what a removal that has not finished is waiting for, if any group still needs the node.
+    fn pending_removal(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+
     /// The figures on `/metrics` that are read when someone asks for them.
     async fn figures(&self) -> Gauges;
 

@@ -64,6 +64,8 @@ pub(super) async fn undrain(
 /// The node stops, and its data directory can never join the cluster again. If the node still has replicas, the request
 /// is rejected unless `force=true`. With `force`, the replicas are rebuilt from the remaining ones. A removal
 /// that would leave a partition without a live majority is always rejected.
+///
+/// The request succeeds only when the cluster no longer needs the node. Until then, the node is draining and can restart.
 #[utoipa::path(delete, path = "/v1/nodes/{id}", tag = "operation",
     params(
         ("id" = u64, Path, description = "The node's ID"),
@@ -74,7 +76,7 @@ pub(super) async fn undrain(
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`unknown_node`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "`holds_partitions`: drain the node first; `no_majority`: start the nodes that are down first; `last_node`: no other node can hold the replicas", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "`unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
+        (status = 503, description = "`removal_pending`: the replicas are still moving, so repeat the request; `unavailable`: the cluster has no majority", body = Problem, content_type = "application/problem+json")
     )
 )]
 pub(super) async fn remove(
@@ -109,7 +111,12 @@ pub(super) async fn remove(
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing: NodeState::Left })),
         Ok(false) if is_member => Err(last_node(&status, id)),
         Ok(false) => Err(unknown_node(id)),
-        Err(reason) => Err(Problem::unavailable(reason, RETRY_AFTER)),
+        Err(reason) => Err(match admin.source.pending_removal(id) {
+            Some(pending) => {
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "removal_pending", pending).retry_after(RETRY_AFTER)
+            }
+            None => Problem::unavailable(reason, RETRY_AFTER),
+        }),
     }
 }
 
