@@ -96,6 +96,8 @@ pub const SITUATIONS: &[Situation] = &[
     required("node_removed", "a node is drained and removed"),
     required("node_forced_away", "a lost node is forcibly removed"),
     required("removed_node_returned", "a removed node is restarted and stops again"),
+    required("removed_node_switched_off", "a node loses power as soon as its removal has returned"),
+    required("source_fenced", "a source's count is watched after a pause or a removal"),
     required("backup_interrupted", "a backup command is killed and repeated"),
     required("all_disks_copied", "a backup is made from copies of all nodes' disks"),
     optional("one_disk_copied", "a backup is made from a copy of one node's disk"),

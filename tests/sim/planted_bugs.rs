@@ -67,6 +67,8 @@ const BUGS: &[(&str, &str, &str)] = &[
     ("forgets-tombstones", "erase-under-fire", "stays-up"),
     ("counts-kafka-retries", "kafka-retries", "counted-once"),
     ("overlapping-ranges", "source-restarts", "counted-once"),
+    ("ignores-fences", "impatient-operator", "took-effect"),
+    ("removes-needed-node", "impatient-operator", "serves-again"),
     ("ignores-coverage", "backup-and-restore", "counted-once"),
 ];
 

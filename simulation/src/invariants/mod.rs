@@ -20,6 +20,7 @@ mod receipts;
 mod replicas_identical;
 mod routes_add_up;
 mod serves_again;
+mod took_effect;
 mod violation;
 mod watch;
 mod writes_go_on;
@@ -36,6 +37,7 @@ pub use receipts::{check_repeat, check_reused_sequence};
 pub use replicas_identical::{Digests, replicas_identical};
 pub use routes_add_up::routes_add_up;
 pub use serves_again::serves_again;
+pub use took_effect::took_effect;
 pub use violation::Violation;
 pub use watch::{DataFault, Watch};
 pub use writes_go_on::writes_go_on;
@@ -54,6 +56,7 @@ pub const INVARIANTS: &[(&str, &str)] = &[
     ("monotone", "docs/reference/guarantees.md, Reads; docs/internals/architecture.md, The one invariant"),
     ("receipts-stable", "docs/reference/guarantees.md, Exactly once"),
     ("erased-exactly", "docs/guides/deleting-data.md"),
+    ("took-effect", "docs/reference/guarantees.md, Administrative commands"),
     ("kept-out", "docs/operations/security.md"),
     ("log-matching", "Ongaro and Ousterhout, Raft, ATC 2014, section 5.3"),
     ("leader-complete", "Raft, section 5.4"),

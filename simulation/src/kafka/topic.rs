@@ -57,6 +57,8 @@ struct Partition {
     aborted: Vec<Aborted>,
     /// Committed events that are not acknowledged yet, with the offset from which they are.
     unread: VecDeque<(i64, Events)>,
+    /// The number of events that were ever committed.
+    committed: u64,
     /// The highest offset that the source has reported.
     confirmed: i64,
     /// The highest offset that a fetch has requested.
@@ -81,6 +83,11 @@ impl Topic {
     /// Returns the number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
+    }
+
+    /// Returns the number of committed events.
+    pub fn committed_events(&self) -> u64 {
+        self.partitions.iter().map(|partition| partition.committed).sum()
     }
 
     /// Returns the number of open transactions.
@@ -202,6 +209,7 @@ impl Partition {
 
     fn commit(&mut self, events: Events, ledger: &mut Ledger) {
         ledger.sent(&events);
+        self.committed += events.len() as u64;
         let end = self.end();
         self.unread.push_back((end, events));
     }

@@ -20,6 +20,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// What the apps begin with that are erased. The ledger has only their cells: their client knows what is left of them.
 pub const ERASED_PREFIX: &str = "erased-";
 
+/// The apps of the impatient operator, who checks them without the ledger, begin with this.
+pub const COPY_PREFIX: &str = "copy-";
+
 /// What the apps begin with that producers write to.
 pub const SHARED_PREFIX: &str = "app-";
 

@@ -4,6 +4,29 @@ use super::draw::{leader, random};
 use crate::schedule::{Fault, Load, Operation, Plan, Who};
 use rand::RngExt;
 
+pub(super) fn impatient_operator(seed: u64) -> Plan {
+    let mut random = random(seed);
+    let mut plan = Plan::new("impatient-operator", seed, 40_000);
+    plan.nodes = random.random_range(3..=4);
+    let erases = random.random_bool(0.5);
+    let keys = random.random_bool(0.3);
+    plan.load = Load { producers: 1, source: true, impatient: true, erases, keys, apps: 6, ..Load::default() };
+    for start_ms in [2000, 14_000, 26_000] {
+        let who = Who::Node(random.random_range(1..=plan.nodes));
+        let ms = random.random_range(500..5000);
+        let fault = match random.random_range(0..6) {
+            0 => Fault::Split { who, ms },
+            1 => Fault::Bridge { who, ms },
+            2 => Fault::Kill { who, down_ms: ms },
+            3 => Fault::PowerCutAll { down_ms: 500 },
+            4 => Fault::SlowLink { who, latency_ms: 150, ms },
+            _ => Fault::SlowDisk { who, extra_ms: 200, ms },
+        };
+        plan = plan.at(start_ms + random.random_range(0..7000), fault);
+    }
+    plan
+}
+
 pub(super) fn created_together(seed: u64) -> Plan {
     let mut random = random(seed);
     let mut plan = Plan::new("created-together", seed, 40_000);

@@ -99,6 +99,11 @@ pub const SCENARIOS: &[Scenario] = &[
         plan: kafka::source_restarts,
     },
     Scenario {
+        name: "impatient-operator",
+        about: "nodes and sources are removed without a pause between commands, during splits and crashes",
+        plan: members::impatient_operator,
+    },
+    Scenario {
         name: "rolling-restart",
         about: "the nodes are shut down gracefully and restarted, one at a time",
         plan: processes::rolling_restart,

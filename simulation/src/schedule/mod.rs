@@ -94,6 +94,9 @@ pub struct Load {
     /// Whether the cluster reads a Kafka topic. One more client writes to the topic, and another manages the source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub source: bool,
+    /// Whether one more client drains and removes nodes and manages a source of its own, without pauses. Requires `source`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub impatient: bool,
     /// Clients that send each request once, without identity.
     pub careless: u64,
     /// Clients that read while others send.
@@ -331,6 +334,7 @@ impl Default for Load {
             exporters: 0,
             kafka_producers: 0,
             source: false,
+            impatient: false,
             careless: 1,
             readers: 1,
             rude: 0,

@@ -20,6 +20,10 @@ impl Plan {
                 self.departs_alone() && (self.departures() == 0 || self.nodes >= 3),
                 "only one node may leave the cluster, and only if there are at least 3 nodes",
             ),
+            (
+                !self.load.impatient || self.allows_impatient(),
+                "impatient requires source, and cannot be combined with backup, poison_entry or nodes that join or leave",
+            ),
             // The simulated operator makes no join tokens.
             (!self.world.certificates || self.creates_together, "certificates requires creates_together"),
             (
@@ -93,6 +97,12 @@ impl Plan {
             Origin::OneDisk => keeps_disks && self.nodes_in_the_end() <= 3,
         };
         can_retry && !is_poisoned && !self.has_certificates() && has_all_events
+    }
+
+    fn allows_impatient(&self) -> bool {
+        let is_poisoned = self.steps.iter().any(|step| step.fault == Fault::PoisonEntry);
+        let keeps_nodes = !self.has_operator() && self.nodes_in_the_end() == self.nodes;
+        self.load.source && self.backup.is_none() && !is_poisoned && keeps_nodes
     }
 
     fn validate_backup(&self) -> Result<(), String> {

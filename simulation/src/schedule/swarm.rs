@@ -238,6 +238,7 @@ fn load(random: &mut StdRng, load_ms: u64) -> Load {
     // Clients of long runs send less often, because the real time of a run depends on the number of requests.
     let pause_ms = pick(random, &[150, 300, 600]) * (load_ms / 120_000).clamp(1, 12);
     Load {
+        impatient: false,
         producers: random.random_range(1..=3),
         deduplicates: false,
         exporters: 0,

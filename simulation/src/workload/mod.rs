@@ -7,6 +7,7 @@ mod careless;
 mod command;
 mod eraser;
 mod exporter;
+mod impatient;
 mod judge;
 mod kafka_producer;
 mod keyholder;
@@ -77,6 +78,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     } else {
         pending().boxed_local()
     };
+    if load.impatient {
+        running.push(Box::pin(impatient::run(actor("impatient"))));
+    }
     if let Some(backup) = shared.plan.backup.clone() {
         running.push(Box::pin(backup::run(actor("backup"), backup)));
     }

@@ -60,7 +60,7 @@ async fn carry_out(actor: &mut Actor, order: Order) {
 }
 
 /// The id of a node in the cluster; `None` if it is no member.
-async fn id_of(actor: &mut Actor, number: u64) -> Option<u64> {
+pub(super) async fn id_of(actor: &mut Actor, number: u64) -> Option<u64> {
     loop {
         let host = actor.any_host();
         if let Ok(answer) = actor.client.get(&host, "/v1/cluster").await
@@ -74,7 +74,7 @@ async fn id_of(actor: &mut Actor, number: u64) -> Option<u64> {
 }
 
 /// Repeats a request until a node has carried it out or refuses it for good; returns the status.
-async fn send_order(actor: &mut Actor, method: &str, path: &str) -> u16 {
+pub(super) async fn send_order(actor: &mut Actor, method: &str, path: &str) -> u16 {
     loop {
         let host = actor.any_host();
         match actor.client.send(&host, method, path, &[], String::new()).await {

@@ -83,6 +83,8 @@ pub struct Shared {
     pub shut_out: RefCell<BTreeMap<String, Duration>>,
     /// Nodes whose removal has begun: they stop by themselves.
     pub leaving: RefCell<BTreeSet<u64>>,
+    /// A removed node that the world is to switch off permanently.
+    pub must_stop: Cell<Option<u64>>,
     /// What the operator has still to do.
     pub orders: RefCell<VecDeque<Order>>,
     /// The topic that a source reads.
@@ -127,6 +129,7 @@ impl Shared {
             faulty_disks: Rc::default(),
             shut_out: RefCell::default(),
             leaving: RefCell::default(),
+            must_stop: Cell::new(None),
             orders: RefCell::default(),
             topic: Rc::default(),
             run_procedure,

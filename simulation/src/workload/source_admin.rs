@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const PATH: &str = "/v1/sources/simulated";
+const NAME: &str = "simulated";
 
 /// The most polls during the load. One in three is followed by a change, so readers live longer in longer runs.
 const POLLS_MAX: u64 = 64;
@@ -63,13 +63,13 @@ impl Admin {
     async fn add(&mut self) -> bool {
         self.brokers.reverse();
         let body = json!({"brokers": self.brokers, "topic": TOPIC}).to_string();
-        self.send("PUT", "", body).await
+        self.send("PUT", "?allow_same_topic=true", body).await
     }
 
     /// Sends a change to any node, once. Returns whether it has succeeded.
     async fn send(&mut self, method: &str, action: &str, body: String) -> bool {
         let host = self.actor.any_host();
-        let path = format!("{PATH}{action}");
+        let path = format!("/v1/sources/{NAME}{action}");
         let sent = self.actor.client.send(&host, method, &path, &[("content-type", "application/json")], body).await;
         let Ok(response) = sent else { return false };
         mark_outcome(&self.actor.client, "order", || format!("{method} {path} {}", response.status));
@@ -85,7 +85,8 @@ impl Admin {
     async fn poll(&mut self) -> Value {
         let host = self.actor.any_host();
         let Ok(response) = self.actor.client.get(&host, "/v1/sources").await else { return Value::Null };
-        let source = response.body["sources"][0].clone();
+        let mut sources = response.body["sources"].as_array().into_iter().flatten();
+        let source = sources.find(|source| source["name"] == NAME).cloned().unwrap_or_default();
         for partition in source["partitions"].as_array().map(Vec::as_slice).unwrap_or_default() {
             let index = partition["partition"].as_u64().expect("a partition has a number") as usize;
             let offset = partition["offset"].as_i64().expect("a partition has an offset");

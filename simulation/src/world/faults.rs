@@ -225,11 +225,16 @@ impl World {
 
     /// Cuts a node's power for ever, and has the operator remove it.
     pub(super) fn lose(&mut self, node: u64) {
+        self.switch_off(node);
+        self.shared.lost.borrow_mut().push(node);
+        self.order(Order::ForceAway(node));
+    }
+
+    /// Cuts a node's power permanently.
+    pub(super) fn switch_off(&mut self, node: u64) {
         let (network, watch) = (self.network.clone(), self.watch.clone());
         self.node(node).cut_power(&network, &watch);
         self.gone.insert(node);
-        self.shared.lost.borrow_mut().push(node);
-        self.order(Order::ForceAway(node));
     }
 
     fn cut_all_power(&mut self, down_ms: u64) {

@@ -138,6 +138,9 @@ impl World {
         if self.shared.must_replace_cluster.take() {
             self.replace_cluster();
         }
+        if let Some(number) = self.shared.must_stop.take() {
+            self.switch_off(number);
+        }
         let now_ms = self.now_ms();
         while let Some(due) = self.follow_ups.first_entry().filter(|next| next.key().0 <= now_ms) {
             let next = due.remove();
