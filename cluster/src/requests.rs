@@ -186,7 +186,6 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
         (message::REPORT, Peer::Node(from)) => {
             if let Ok((report, log, address, build, progress)) = controller::decode_report(&request.header) {
                 node.incarnations.note_log(from, log);
-                node.reports.note_build(from, build);
                 progress.into_iter().for_each(|progress| node.reports.note_progress(from, progress));
                 // This address can be trusted: the sender's incarnation was checked in the handshake, unlike that of a `JoinRequest::Announce`.
                 if !address.is_empty() {
@@ -197,6 +196,8 @@ fn accept(node: &Arc<Node>, from: Peer, request: Request, reply: Reply) {
                 if let Some(applied) = controller::decode_applied(&request.header) {
                     node.reports.note_applied(from, applied);
                 }
+                // Last, because a node with a build but without `Applied` counts as too old to report that.
+                node.reports.note_build(from, build);
                 // The sender compares its clock with this one.
                 envelope::answer(reply, &node.environment().clock.own_ms());
             }

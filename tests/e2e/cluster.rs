@@ -228,3 +228,15 @@ fn the_replicas_of_a_node_that_stays_silent_are_made_anew_and_it_begins_anew_whe
         }
     }
 }
+
+#[test]
+fn a_node_reports_its_own_removal_before_it_stops() {
+    let mut cluster = three();
+    while let [_, .., last] = &mut cluster.nodes[..] {
+        let id = last.query("/v1/cluster")["node_id"].to_string();
+        let removed = hourmark(&["remove", &id, "--force", "--server", &last.http]);
+        assert!(removed.status.success(), "{removed:?}");
+        cluster.nodes.pop();
+    }
+    assert_eq!(cluster.nodes[0].post_surely("p", 0, &event("a", "2026-01-01T00:00:00Z", "1")).body["accepted"], 1);
+}

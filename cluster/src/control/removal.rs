@@ -72,7 +72,7 @@ pub fn pending(node: &Node, id: NodeId) -> Option<String> {
     let down = state.takers().into_iter().filter(|other| !node.is_alive(*other));
     let down: Vec<String> = down.map(|other| node.label(other).to_string()).collect();
     if !down.is_empty() {
-        text += &format!("; start or drain the nodes that are down: {}", down.join(", "));
+        text += &format!("; this may not finish while these nodes are down: {}", down.join(", "));
     }
     Some(text)
 }

@@ -108,7 +108,7 @@ fn a_removal_that_cannot_finish_says_why_and_its_node_can_restart() {
         let soon = tokio::time::Instant::now() + Duration::from_secs(1);
         assert!(nodes[0].block_on(nodes[0].cluster.remove_node(needed, soon)).is_err());
         let pending = nodes[0].cluster.pending_removal(needed).unwrap_or_default();
-        (pending.contains("partition 0") && pending.contains("nodes that are down")).then_some(()).ok_or(pending)
+        (pending.contains("partition 0") && pending.contains("nodes are down")).then_some(()).ok_or(pending)
     });
 
     nodes.remove(1).kill();

@@ -139,8 +139,11 @@ pub async fn run_with(
             false => Err(Error::Failed(reason)),
         },
     };
-    if outcome.is_ok() {
-        started.stop().await;
+    match &outcome {
+        Ok(()) => started.stop().await,
+        // The request that has removed this node may be waiting for its response here.
+        Err(Error::Removed(_)) => _ = started.server.shutdown(HTTP_GRACE).await,
+        Err(_) => {}
     }
     environment.tasks.shutdown();
     outcome

@@ -77,7 +77,7 @@ pub struct RemoveArguments {
     yes: bool,
     #[command(flatten)]
     connection: Connection,
-    /// Maximum time to wait for the replicas to move. After a timeout, the node keeps draining and is not removed
+    /// Maximum time to wait for the replicas to move, checked every 10 seconds. The node keeps draining afterwards
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = timeout)]
     timeout: Duration,
 }
@@ -126,10 +126,14 @@ async fn request_until_removed(client: &Client, path: &str, give_up: Instant) ->
         let pending = match client.change::<NodeChange>(Method::Delete, path, ANSWER_TIMEOUT).await {
             Ok(_) => return Ok(()),
             Err(Error::Refused(response)) if response.code == "removal_pending" => response.detail,
+            // The removal has begun, so the node's "nothing was changed" would mislead.
+            Err(Error::Unavailable { .. }) if printed.is_some() => {
+                "the cluster is unavailable; start the nodes that are down".to_owned()
+            }
             Err(error) => return Err(error.into()),
         };
         if Instant::now() >= give_up {
-            let advice = "The node is draining, and is not removed yet. Keep its data, and run the command again.";
+            let advice = "The removal has not finished. Keep the node and its data, and run the command again.";
             return Err(Failure::new(Exit::Failed, format!("timed out: {pending}\n{advice}")));
         }
         if printed.as_ref() != Some(&pending) {

@@ -109,6 +109,10 @@ pub(super) async fn remove(
     }
     match admin.source.remove_node(id).await {
         Ok(true) => Ok(Json(NodeChange { id: id.0, standing: NodeState::Left })),
+        Ok(false) if is_member && has_other_active_node(&admin.source.status(), id) => {
+            let detail = format!("{name} was not removed, because its draining was canceled");
+            Err(Problem::new(StatusCode::CONFLICT, "holds_partitions", detail))
+        }
         Ok(false) if is_member => Err(last_node(&status, id)),
         Ok(false) => Err(unknown_node(id)),
         Err(reason) => Err(match admin.source.pending_removal(id) {
@@ -137,6 +141,10 @@ async fn set_draining(admin: &Admin, audit: &Audit, id: NodeId, drains: bool) ->
 fn node(path: Result<Path<String>, PathRejection>) -> Result<NodeId, Problem> {
     let Path(text) = path.map_err(|_| Problem::unreadable_path("id"))?;
     number("id", &text)?.map(NodeId).ok_or_else(|| unknown_node(text))
+}
+
+fn has_other_active_node(status: &Status, id: NodeId) -> bool {
+    status.nodes.iter().any(|node| node.id != id && node.standing == cluster::NodeState::Active)
 }
 
 fn unknown_node(id: impl std::fmt::Display) -> Problem {
