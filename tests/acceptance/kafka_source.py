@@ -233,7 +233,7 @@ def check_pause_resume_and_remove(hourmark, driver):
     hourmark.pause("commands")
     driver.send("commands", [event("commands")] * 5)
     # A second source shows that a running reader would have seen these records by now.
-    hourmark.add("witness", "--fixed-app", "witness", topic="commands")
+    hourmark.add("witness", "--fixed-app", "witness", "--allow-same-topic", topic="commands")
     hourmark.expect_count("witness", "witness", 15)
     assert hourmark.sources()["commands"]["state"] == "paused"
     assert hourmark.summary("commands")["count"] == 10
@@ -279,7 +279,7 @@ def check_tls_and_sasl(hourmark, driver, listeners):
     hourmark.add("secured", "--kafka-ca", listeners.ca, brokers=listeners.tls)
     hourmark.expect_count("secured", "secured", 10)
     for mechanism in MECHANISMS:
-        flags = [*listeners.login_flags(mechanism), "--fixed-app", mechanism]
+        flags = [*listeners.login_flags(mechanism), "--fixed-app", mechanism, "--allow-same-topic"]
         error = hourmark.add(mechanism, *flags, topic="secured", brokers=listeners.sasl, stdin=WRONG_PASSWORD, code=1)
         assert "check the user name and the password" in error, error
         assert mechanism not in hourmark.sources()
@@ -303,7 +303,7 @@ def check_only_admins_manage_sources(hourmark):
     hourmark.key = hourmark.run("key", "create", "operator", "--can", "admin").strip()
     permissions = {"reader": ["read"], "writer": ["read,write"], "tenant": ["admin", "--apps", "shop*"]}
     keys = {name: hourmark.run("key", "create", name, "--can", *flags).strip() for name, flags in permissions.items()}
-    add = ["add", "guarded", "--kafka", hourmark.kafka.bootstrap, "--topic", "secured", "--fixed-app", "shop"]
+    add = ["add", "guarded", "--kafka", hourmark.kafka.bootstrap, "--topic", "secured", "--fixed-app", "shop", "--allow-same-topic"]
     for arguments in (add, ["list"], ["pause", "guarded"], ["resume", "guarded"], ["remove", "guarded"]):
         for name, key in keys.items():
             assert name in hourmark.run("source", *arguments, key=key, code=2)

@@ -97,7 +97,7 @@ pub fn failure(error: Error) -> Failure {
         Error::Target { source, .. } => Failure::new(Exit::Failed, format!("{message}: {}", with_cause(&source))),
         Error::Damaged { path, .. } => {
             let repair = if path.starts_with(CHUNKS) {
-                " Delete the file if it exists, so that the next backup writes it again."
+                " If the cluster still runs, take a new backup, which replaces the damaged chunks that it needs."
             } else {
                 ""
             };

@@ -215,9 +215,15 @@ fn add_unless(
     new: &SourceDefinition,
 ) -> Result<SourceChange, SourceError> {
     if let Some(existing) = sources.0.get_mut(name) {
+        if existing.topic != new.topic {
+            return Err(SourceError::Exists(format!(
+                "source {name} already reads topic {}, and each topic needs its own source; to replace it, {HOW_TO_REPLACE}",
+                existing.topic
+            )));
+        }
         if !has_same_events(existing, new) {
             return Err(SourceError::Exists(format!(
-                "source {name} already exists with another Kafka cluster, topic or field mapping; to change them, \
+                "source {name} already exists with another Kafka cluster or field mapping; to change them, \
                  {HOW_TO_REPLACE}"
             )));
         }
