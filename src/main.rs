@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use hourmark_auth::KEY_PREFIX;
 use hourmark_cli::commands::{
     apps, audit, backup, bad_records, certs, completions, dev, erase, export, join_token, key, man, nodes, query,
-    report, restore, send, settings, source, start, status, top, verify,
+    report, restore, send, settings, source, start, status, template, top, verify,
 };
 use hourmark_cli::help::group_commands;
 use hourmark_tools::{bench, simulate};
@@ -64,6 +64,7 @@ enum Command {
     Export(export::Arguments),
     Erase(erase::Arguments),
     Settings(settings::Arguments),
+    Template(template::Arguments),
     BadRecords(bad_records::Arguments),
     Backup(backup::Arguments),
     Restore(restore::Arguments),
@@ -110,6 +111,7 @@ fn main() -> ExitCode {
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Erase(arguments) => erase::run(&arguments),
         Command::Settings(arguments) => settings::run(&arguments),
+        Command::Template(arguments) => template::run(&arguments),
         Command::BadRecords(arguments) => bad_records::run(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
         Command::Restore(arguments) => restore::run(&arguments),

@@ -37,7 +37,7 @@ class Traffic:
         return json.dumps(event | {"method": "GET", "route": path, "status": status}) + "\n"
 
     def body(self, urls: range) -> bytes:
-        lines = [self.line("scanner", f"/wp-content/plugins/{number}/setup.php".translate(LETTERS), 404) for number in urls]
+        lines = [self.line("scanner", f"/wp-content/plugins/{number}/setup.php".translate(LETTERS), 403) for number in urls]
         for name in REAL_PATHS + self.random.choices(REAL_PATHS[:-1], k=len(urls) // 10):
             path = name.replace("{id}", str(self.random.randrange(10**6)))
             lines.append(self.line(name, path, 500 if self.random.random() < 0.05 else 200))

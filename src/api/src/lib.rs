@@ -10,6 +10,7 @@ pub mod csv;
 mod erasures;
 mod settings;
 mod sources;
+mod templates;
 
 pub use access::{
     AuditEntry, AuditResponse, JoinTokenRequest, JoinTokenResponse, KeyChange, KeyRequest, KeyResponse, KeysResponse,
@@ -26,3 +27,4 @@ pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
     SourceStatuses, SourcesResponse,
 };
+pub use templates::{TemplatesChange, TemplatesResponse};

@@ -60,12 +60,23 @@ pub async fn tell_outcome(client: &Client, answer: &EraseResponse) {
 
 /// Names the nodes that may still have what is erased.
 pub async fn tell_pending(client: &Client, answer: &EraseResponse) {
-    if answer.pending_nodes.is_empty() {
-        return;
-    }
-    let names = NodeNames::fetch(client).await;
-    for node in answer.pending_nodes.iter().map(|id| names.name(*id)) {
-        tell(format_args!("{node} has not confirmed the erasure yet; it will erase its copy when it catches up"));
+    tell_of_nodes(
+        client,
+        &answer.pending_nodes,
+        "has not confirmed the erasure yet; it will erase its copy when it catches up",
+    )
+    .await;
+}
+
+/// Names the nodes that may still use older settings.
+pub async fn tell_pending_settings(client: &Client, nodes: &[u64]) {
+    tell_of_nodes(client, nodes, "has not confirmed the settings yet; it will apply them when it catches up").await;
+}
+
+async fn tell_of_nodes(client: &Client, nodes: &[u64], what: &str) {
+    if !nodes.is_empty() {
+        let names = NodeNames::fetch(client).await;
+        nodes.iter().for_each(|id| tell(format_args!("{} {what}", names.name(*id))));
     }
 }
 

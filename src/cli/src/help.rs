@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["dev", "start"]),
     ("Send and query", &["report", "send", "source", "top", "query", "apps", "export"]),
-    ("Manage data", &["erase", "settings", "bad-records", "backup", "restore"]),
+    ("Manage data", &["erase", "settings", "template", "bad-records", "backup", "restore"]),
     ("Manage the cluster", &["status", "verify", "drain", "remove"]),
     ("Security", &["key", "certs", "join-token", "audit"]),
     ("Tools", &["bench", "simulate", "completions", "man"]),

@@ -15,6 +15,7 @@ pub mod connection;
 mod escape;
 pub mod failure;
 pub mod help;
+mod openapi;
 pub mod output;
 mod percentile;
 pub mod process;

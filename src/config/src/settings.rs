@@ -126,6 +126,8 @@ pub struct OtlpConfig {
     pub addresses: Vec<String>,
     /// The routes whose spans are not counted.
     pub exclude: Vec<RoutePattern>,
+    /// Whether the sampling threshold in a span's `tracestate` becomes its weight.
+    pub weights: bool,
 }
 
 impl From<Config> for NodeConfig {

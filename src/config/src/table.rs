@@ -220,6 +220,15 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::OtlpExclude,
     },
     Setting {
+        name: "otlp_weights",
+        what: "Whether a span counts as the number of requests that the sampling threshold in its `tracestate` implies. \
+               The header `Hourmark-Weights` overrides this. Give all nodes the same value.",
+        why: "Most samplers pass the caller's `tracestate` on, so any caller of a service could change its counts.",
+        empty_default: "",
+        is_basic: false,
+        kind: Kind::Switch(|config| &mut config.otlp.weights),
+    },
+    Setting {
         name: "kafka_addr",
         what: "The address to listen on for Kafka producers, such as `0.0.0.0:9092`. The port uses the TLS settings \
                of the HTTP port, and accepts an API key as the password of SASL PLAIN. Consumers are not supported.",

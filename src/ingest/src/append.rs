@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -17,6 +17,12 @@ pub trait Append: Send + Sync + 'static {
     /// Which hours the log's replicas no longer keep; `None` if they keep all.
     fn expiry(&self) -> Option<Arc<Expiry>> {
         None
+    }
+
+    /// Returns the cluster's route templates. Not part of the stable interface.
+    #[doc(hidden)]
+    fn route_templates(&self) -> RouteTemplates {
+        RouteTemplates::default()
     }
 
     /// The apps that the log has; `None` if it takes any number.

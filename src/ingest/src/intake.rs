@@ -32,7 +32,7 @@ pub use delivery::Checked;
 use delivery::Delivery;
 use hourmark_auth::{Denied, Workers};
 use hourmark_metrics::{IngestMetrics, Overload, Resource};
-use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, Sequence, TimeLimits};
+use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, EventTime, ProducerId, RouteKind, Sequence, TimeLimits};
 use hourmark_model::format::Token;
 use hourmark_readers::{Encoding, Expired, Rejections, Sink};
 use source::{Hashing, Native};
@@ -239,7 +239,7 @@ impl Intake {
         permit: Permit,
     ) -> Result<Receipt, Error> {
         let (Body { format, bytes, is_strict, .. }, permit) = self.decompress(body, permit).await?;
-        let source = Arc::new(Native { format, bytes, weight_field: None });
+        let source = Arc::new(Native { format, bytes, weight_field: None, route_kind: RouteKind::Raw });
         self.submit(Submission { source, producer, is_strict }, permit).await
     }
 
@@ -358,6 +358,7 @@ impl Shared {
             self.builders.with(|builder| -> Result<Option<(Request, u64)>, Error> {
                 let mut hash = BodyHash::new(hashing);
                 let mut sink = Sink::new(builder, limits, Expired::by(expiry.as_deref()), &partition_of);
+                sink.use_templates(self.append.route_templates());
                 if !keeps_details {
                     sink.drop_details();
                 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_ingest::{Append, AppendError};
-use hourmark_model::domain::Expiry;
+use hourmark_model::domain::{Expiry, RouteTemplates};
 use hourmark_model::format::{LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, RESTORING_MESSAGE, RESTORING_RESPONSE};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -26,6 +26,10 @@ impl Append for ClusterAppend {
 
     fn expiry(&self) -> Option<Arc<Expiry>> {
         self.settings.expiry()
+    }
+
+    fn route_templates(&self) -> RouteTemplates {
+        self.settings.templates()
     }
 
     fn known_apps(&self) -> Option<&KnownApps> {

@@ -25,17 +25,17 @@ use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// How long an append may take: longer than an election.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+pub const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader may take to carry a command out.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(90);
 /// How much longer the other replicas are waited for.
-const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
+pub const REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 // The client must get the outcome, or a refusal that says what is known of it, before the server gives its request up.
 const _: () = assert!(
     APPEND_TIMEOUT.as_secs() + OUTCOME_TIMEOUT.as_secs() + REPLICAS_TIMEOUT.as_secs() < http::REQUEST_TIMEOUT.as_secs()
 );
 /// The pause in which this node learns of newer settings.
-const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
+pub const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Gives this node's commands.
 pub struct Commands {
@@ -244,7 +244,7 @@ impl Eraser for Commands {
             }
             let window = window.unwrap_or(current.window);
             let minutes = minutes.applied_to(current.minutes);
-            let settings = current_settings::encode(retention, window, minutes);
+            let settings = current_settings::encode(retention, window, minutes, &current.templates);
             let changed = self.cluster.change_settings(base.unwrap_or(revision), settings, deadline).await;
             match changed.map_err(not_appended)? {
                 Some(revision) => return Ok((revision, window, minutes)),
@@ -279,7 +279,7 @@ fn restrict(mut command: Command, slots: &BTreeSet<u16>) -> Option<Command> {
     (!is_empty).then_some(command)
 }
 
-fn not_appended(error: AppendError) -> CommandError {
+pub fn not_appended(error: AppendError) -> CommandError {
     match error {
         AppendError::TooLarge => CommandError::TooLarge,
         error => CommandError::Unavailable(error.to_string()),

@@ -28,6 +28,7 @@ mod planted;
 mod reads;
 mod settings;
 mod sources;
+mod templates;
 
 pub use backup::{MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use certificates::ReadFile;
@@ -48,7 +49,7 @@ use futures::future::BoxFuture;
 use host::ProductHost;
 use hourmark_aggregate::Aggregation;
 use hourmark_auth::{KnownApps, Workers};
-use hourmark_config::{Config, NodeConfig};
+use hourmark_config::{Config, NodeConfig, OtlpConfig};
 use hourmark_ingest::Intake;
 use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::{Level, Metrics, Resource};
@@ -58,6 +59,7 @@ use hourmark_server::access::KeyGate;
 use hourmark_server::admin::{Eraser, Starting};
 use hourmark_server::http;
 use hourmark_server::http::{BoundServer, Guard, Limits, Origins};
+use hourmark_server::ingest::otlp;
 use hourmark_store::{Engine, Policy, Store};
 use kafka::{Kafka, OpenError};
 use partition::LedPartition;
@@ -229,15 +231,14 @@ impl Node {
         // Writes, the operators' routes, and the switch to the routes of a node that serves.
         let eraser = start_erasing(config, environment, &cluster, &store, current.clone(), &metrics, &kafka);
         let apps = KnownApps::start(environment, Arc::new(ClusterApps(query.clone())), config.apps_max);
-        let append = append(ClusterAppend { cluster: cluster.clone(), settings: current, apps }, environment);
+        let append = append(ClusterAppend { cluster: cluster.clone(), settings: current.clone(), apps }, environment);
         let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
         let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
         let writer = Writer::new(environment, intake.clone(), append, kafka.bad_records.clone());
         let (supervisor, sources) = sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
         host.serve_backups(backup::Replicas::start(environment, &cluster, &store, &aggregation));
-        let otlp =
-            hourmark_server::ingest::otlp::endpoints(intake.clone(), &node_config.otlp.exclude, metrics.otlp.clone());
+        let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp), metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -248,7 +249,6 @@ impl Node {
             environment: environment.clone(),
         };
         let admin = hourmark_server::admin::endpoints(Arc::new(source), metrics);
-        let erase = hourmark_server::admin::erase_endpoints(eraser);
         gate.enter(&cluster);
         kafka.serve(&cluster, &host, &intake, &gate);
         server.switch(http::assemble([
@@ -257,7 +257,8 @@ impl Node {
             hourmark_server::kafka::endpoints(cluster.node_id().0, kafka.bad_records.clone()),
             hourmark_server::query::endpoints(query),
             admin,
-            erase,
+            hourmark_server::admin::erase_endpoints(eraser),
+            templates::endpoints(&cluster, &current),
             sources,
             backup::endpoints(environment, &cluster, settings, &gate),
             hourmark_server::access::endpoints(gate),
@@ -463,6 +464,10 @@ fn start_error(config: &Config, error: &cluster::Error) -> Error {
         cluster::Error::Left { .. } => Error::Removed(text),
         _ => Error::Failed(text),
     }
+}
+
+fn otlp_rules(config: &OtlpConfig) -> otlp::Rules {
+    otlp::Rules { exclude: config.exclude.clone(), weights: config.weights.then_some(true), ..otlp::Rules::default() }
 }
 
 #[cfg(test)]

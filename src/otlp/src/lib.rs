@@ -16,7 +16,6 @@ mod protobuf;
 mod protocol;
 mod response;
 mod rules;
-mod sampling;
 mod span;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,9 @@ use serde_json::json;
 
 const RETRY_INFO_TYPE: &str = "type.googleapis.com/google.rpc.RetryInfo";
 
+/// The start of the warning about spans whose weights are ignored.
+pub(crate) const UNWEIGHTED: &str = "sampled spans were counted without weights";
+
 /// The content of a successful response. The default is a full success, which is the same for all signals.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartialSuccess {
@@ -16,11 +19,12 @@ pub struct PartialSuccess {
 }
 
 impl PartialSuccess {
-    /// SDKs log the message, so it explains only the first rejection, or that routes were lost.
+    /// SDKs log the message, so it explains only the first rejection, or that routes or weights were lost.
     pub(crate) fn of(rejections: &Rejections) -> PartialSuccess {
+        let is_loss = |warning: &&String| *warning == DETAILS_DROPPED || warning.starts_with(UNWEIGHTED);
         let message = match rejections.listed.first() {
             Some((span, reason)) => format!("span {span} of the request was rejected: {}", explain(*reason)),
-            None => rejections.warnings.iter().find(|warning| *warning == DETAILS_DROPPED).cloned().unwrap_or_default(),
+            None => rejections.warnings.iter().rfind(is_loss).cloned().unwrap_or_default(),
         };
         PartialSuccess { rejected_spans: rejections.count, message }
     }

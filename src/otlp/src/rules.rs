@@ -1,4 +1,4 @@
-//! What users can configure: the name of a span's app, and the routes to leave out.
+//! What users can configure: the name of a span's app, the routes to leave out, and whether spans have weights.
 
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
 use hourmark_readers::RoutePattern;
@@ -22,6 +22,8 @@ pub struct Rules {
     pub app: AppTemplate,
     /// The routes whose spans are ignored.
     pub exclude: Vec<RoutePattern>,
+    /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does not, and the sender is warned.
+    pub weights: Option<bool>,
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

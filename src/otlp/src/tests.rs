@@ -204,7 +204,8 @@ fn a_template_names_the_app() {
 fn a_sampling_threshold_becomes_an_unbiased_weight() {
     let weights = |state: &str, count: u64| {
         let spans: Vec<_> = (1..=count).map(|id| span(id, &json!({}), &json!({"traceState": state}))).collect();
-        read(&[shop(&spans)], &Rules::default()).events().iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>()
+        let rules = Rules { weights: Some(true), ..Rules::default() };
+        read(&[shop(&spans)], &rules).events().iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>()
     };
     for (state, weight) in [("ot=th:0", 1), ("ot=th:8", 2), ("a=b, ot=rv:1;th:c", 4), ("ot=th:ffffffffffffff", 65_535)]
     {

@@ -1,13 +1,13 @@
 //! Turns the spans of an export request into events. Pure: the same body and rules give the same events on every node.
 
 use crate::protocol::{Encoding, Malformed};
+use crate::response::UNWEIGHTED;
 use crate::rules::Rules;
-use crate::sampling::adjusted_count;
 use crate::span::{Detail, Span};
 use crate::{json, protobuf};
-use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, Weight};
-use hourmark_readers::spans::{Kind, is_excluded, server_key};
-use hourmark_readers::{Field, Reason, Sink};
+use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime};
+use hourmark_readers::spans::{Kind, is_excluded_as, server_key};
+use hourmark_readers::{Field, Reason, Sink, sampling};
 
 /// With this status, a span lasts as long as its WebSocket connection.
 const SWITCHING_PROTOCOLS: u64 = 101;
@@ -64,7 +64,7 @@ impl Mapper<'_> {
         if !span.is_request() || self.is_nested(app, span) {
             return Ok(Mapped::Ignored);
         }
-        let request = span.attributes.request(span.name);
+        let (request, route_kind) = span.attributes.request_and_kind(span.name);
         let route = match request.route {
             [route, "", ""] => route,
             parts => {
@@ -74,17 +74,20 @@ impl Mapper<'_> {
             }
         };
         if request.status == Some(SWITCHING_PROTOCOLS)
-            || is_excluded(&self.rules.exclude, request.method, route, &mut self.route_name)
+            || is_excluded_as(route_kind, &self.rules.exclude, request.method, route, &mut self.route_name)
         {
             return Ok(Mapped::Ignored);
         }
         let response_time = duration(span)?;
         let time = EventTime(span.start_ns / NS_PER_MS);
-        // Rounded by the span's ID instead of its position, so that the weight does not depend on how spans are batched.
-        let weight = adjusted_count(span.trace_state)
-            .map_or(Weight::ONE, |count| Weight::rounded(count, span.span_number, time, response_time));
+        let sampled = sampling::weight(span.trace_state, span.span_number, time, response_time);
+        if sampled.is_some() && self.rules.weights.is_none() {
+            sink.warn(UNWEIGHTED, "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and otherwise false");
+        }
+        let weight = sampled.filter(|_| self.rules.weights == Some(true)).unwrap_or_default();
         let outcome = Outcome::new(request.status, Some(request.has_failed));
         let details = Details { method: request.method, route, outcome, weight };
+        sink.set_route_kind(route_kind);
         sink.push(record, &Event { app_id: app, time, response_time, details });
         Ok(Mapped::Pushed)
     }

@@ -17,7 +17,7 @@ use crate::stages::quoted_lines::BREAK;
 use crate::stages::rows::Rows;
 use crate::text::TextReader;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Event, EventTime, ResponseTime};
+use hourmark_model::domain::{AppId, Event, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use hourmark_model::format::BatchBuilder;
 use std::collections::BTreeMap;
 
@@ -27,6 +27,7 @@ pub struct Layout {
     /// `None` for the native format.
     mapped: Option<Box<Mapped>>,
     weight_field: Option<String>,
+    templates: RouteTemplates,
 }
 
 /// The events of some lines.
@@ -44,7 +45,7 @@ impl Layout {
     /// A layout that has learned from `head` what the options leave open. The error says what it could not learn.
     pub(crate) fn new(shape: Shape, choice: &Choice, options: &Options, head: &[u8]) -> Result<Layout, String> {
         let mapped = Some(Box::new(Mapped::new(shape, choice, options, head)?));
-        Ok(Layout { mapped, weight_field: choice.weight_name.clone() })
+        Ok(Layout { mapped, weight_field: choice.weight_name.clone(), templates: RouteTemplates::default() })
     }
 
     /// Takes each line out of this wrapper before it is read. The layout must not be the native one.
@@ -63,6 +64,18 @@ impl Layout {
             Some(Shape::Log(_) | Shape::Gatling(_)) | None => {}
         }
         Layout { weight_field: Some(field.to_owned()), ..self }
+    }
+
+    /// Names the routes in its batches by these templates. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn with_templates(self, templates: RouteTemplates) -> Layout {
+        Layout { templates, ..self }
+    }
+
+    /// Returns whether a node would read the lines as this layout does. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn is_default(&self) -> bool {
+        self.is_usual() && !self.has_weights() && self.templates.is_empty()
     }
 
     /// Whether a field for weights was given, or the format has one.
@@ -166,6 +179,7 @@ impl Layout {
     }
 
     fn encode_into(&self, text: &[u8], mut sink: Sink<'_>) -> (Encoded, BTreeMap<LeftOut, u64>) {
+        sink.use_templates(self.templates.clone());
         self.read(text, &mut sink);
         let left_out = sink.left_out().clone();
         let (mut batches, rejections) = sink.finish();
@@ -186,23 +200,45 @@ impl Layout {
         text: &[u8],
         each: &mut dyn FnMut(u64, &Event<'_>),
     ) -> (Rejections, BTreeMap<LeftOut, u64>) {
+        self.for_each_with_kind(text, &mut |line, event, _| each(line, event))
+    }
+
+    /// Like [`Layout::for_each_event`], and also passes the name of the route, which may be empty. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn for_each_named(
+        &self,
+        text: &[u8],
+        mut each: impl FnMut(&Event<'_>, &str),
+    ) -> (Rejections, BTreeMap<LeftOut, u64>) {
+        let mut name = String::new();
+        self.for_each_with_kind(text, &mut |_, event, kind| {
+            self.templates.write_name(kind, event.details.method, event.details.route, &mut name);
+            each(event, &name);
+        })
+    }
+
+    fn for_each_with_kind(
+        &self,
+        text: &[u8],
+        each: &mut dyn FnMut(u64, &Event<'_>, RouteKind),
+    ) -> (Rejections, BTreeMap<LeftOut, u64>) {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
         match &self.mapped {
             Some(mapped) => mapped.read(text, &mut sink, |sink, row| {
                 let app = mapped.checked_app(row, &mut sink.rejections)?;
                 sink.rejections.warn_if_implausible(&app, row.response_time);
-                each(row.number, &row.event(&app));
+                each(row.number, &row.event(&app), row.route_kind);
                 Ok(())
             }),
-            None => self.for_each_native(text, &mut sink, each),
+            None => self.for_each_native(text, &mut sink, |line, event| each(line, event, RouteKind::Raw)),
         }
         let left_out = sink.left_out().clone();
         (sink.finish().1, left_out)
     }
 
     /// `sink` gets only the rejections and warnings.
-    fn for_each_native(&self, text: &[u8], sink: &mut Sink<'_>, each: &mut dyn FnMut(u64, &Event<'_>)) {
+    fn for_each_native(&self, text: &[u8], sink: &mut Sink<'_>, mut each: impl FnMut(u64, &Event<'_>)) {
         let limits = sink.limits();
         let mut parser = Parser::with_weights(limits, self.weight_field.as_deref());
         let mut rest = text;

@@ -16,6 +16,7 @@
 //!
 //! Ambiguous input is rejected with a message that shows each interpretation and the option that selects one.
 
+mod app_names;
 mod cells;
 mod detect;
 mod expired;
@@ -31,6 +32,7 @@ mod optional;
 mod options;
 mod reason;
 mod rejections;
+pub mod sampling;
 mod sink;
 pub mod spans;
 mod stages;

@@ -1,5 +1,6 @@
 //! The loop that turns the lines of every format but the native one into events, and decides which records are requests.
 
+use crate::app_names::AppNames;
 use crate::cells::record::{APP, Cells, KIND, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, Rules, app_fault};
 use crate::detect::columns::{Choice, unknown_unit};
@@ -9,14 +10,16 @@ use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
+use crate::mapping::OptionStyle;
 use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX};
-use crate::optional::{Optional, request_parts};
+use crate::optional::Optional;
 use crate::options::{Options, RoutePattern};
 use crate::sink::Sink;
+use crate::spans::is_excluded_as;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
-use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, Route, Weight};
+use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use hourmark_model::zone::Zone;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -28,9 +31,6 @@ const LEARNED_OTHERS: usize = 50;
 
 /// Requests of other inputs that are looked at if their apps are URLs, or if some are transactions or outbound.
 const LEARNED_OTHERS_MAX: usize = 2000;
-
-/// The IDs in app names are replaced if that makes at least this many fewer apps. A few URLs that differ in a number stay apart.
-const MERGED_APPS_MIN: usize = 10;
 
 /// How the lines of one input are read.
 #[derive(Debug, Clone)]
@@ -45,8 +45,7 @@ pub struct Mapped {
     counts_transactions: bool,
     /// The apps whose own sidecar logs their requests.
     inbound_apps: BTreeSet<Vec<u8>>,
-    /// Whether the IDs in apps that are URLs become `{id}`.
-    templates_apps: bool,
+    app_names: AppNames,
     /// What the description says after the fields.
     notes: String,
 }
@@ -68,6 +67,7 @@ pub struct Row<'a> {
     pub time: EventTime,
     pub response_time: ResponseTime,
     pub details: Details<'a>,
+    pub route_kind: RouteKind,
     detail: Detail,
 }
 
@@ -128,7 +128,7 @@ impl Mapped {
             has_messages: choice.has_messages,
             counts_transactions: false,
             inbound_apps: BTreeSet::new(),
-            templates_apps: false,
+            app_names: AppNames::Verbatim,
             notes: choice.weight_name.as_ref().map_or(String::new(), |name| format!("; requests per record: {name}")),
         };
         let (records, optionals): (Vec<_>, Vec<_>) = mapped.samples(head).into_iter().unzip();
@@ -151,8 +151,12 @@ impl Mapped {
             && requests.iter().all(|(_, optional)| optional.left_out == Some(LeftOut::Transaction));
         let inbound = requests.iter().filter(|(_, optional)| optional.is_inbound);
         mapped.inbound_apps = inbound.map(|(cells, _)| cells[APP].to_vec()).collect();
-        if options.mapping.app.is_none() && has_many_ids(requests.iter().map(|(cells, _)| &cells[APP][..]).collect()) {
-            mapped.templates_apps = true;
+        mapped.app_names = match options.mapping.app {
+            _ if choice.names[APP] == Field::AppId.name() => AppNames::Verbatim,
+            Some(_) => AppNames::WithoutQuery,
+            None => AppNames::learn(&requests.iter().map(|(cells, _)| &cells[APP][..]).collect()),
+        };
+        if mapped.app_names == AppNames::WithoutIds {
             mapped.notes.push_str("; IDs in app names become {id}");
         }
         let has_group = |optional: &Optional<'_>| optional.route().contains(gatling::GROUP_SEPARATOR);
@@ -240,6 +244,12 @@ impl Mapped {
                 sink.leave_out(kind);
                 continue;
             }
+            if optional.lacks_weight() {
+                sink.rejections.warn("sampled spans are counted without weights", || {
+                    let option = OptionStyle::Both.option("weight-field", "tracestate");
+                    format!("if your own sampler sets the rate in their tracestate, pass {option}.")
+                });
+            }
             // gRPC's status for success is 0.
             if self.is_load_test
                 && optional.status().is_some_and(|status| (status == 0) != cells[KIND].starts_with(b"grpc"))
@@ -249,7 +259,7 @@ impl Mapped {
             let app = self.app_of(cells, &optional, &mut name);
             let added = self.rules.read(cells, &mut last_day, detail).and_then(|(time, response_time)| {
                 let details = optional.details(number, time, response_time);
-                let row = Row { number, app, time, response_time, details, detail };
+                let row = Row { number, app, time, response_time, details, route_kind: optional.route_kind, detail };
                 match optional.samples {
                     0 | 1 => each(sink, &row),
                     _ => split_sum(&row, &optional).iter().try_for_each(|part| each(sink, part)),
@@ -264,6 +274,7 @@ impl Mapped {
     /// Gives the sink the event of a row.
     #[inline]
     pub fn push(&self, sink: &mut Sink<'_>, row: &Row<'_>) -> Result<(), RowError> {
+        sink.set_route_kind(row.route_kind);
         if row.response_time < AMBIGUOUS_MIN && sink.push_known(row.app, row.time, row.response_time) {
             sink.describe_last(&row.details);
         } else {
@@ -306,8 +317,7 @@ impl Mapped {
             "" if app.contains(&b'/') => text(app),
             route => Cow::Borrowed(route),
         };
-        Route::write_name(optional.method(), &route, name);
-        self.exclude.iter().any(|pattern| pattern.matches_name(name))
+        is_excluded_as(optional.route_kind, &self.exclude, optional.method(), &route, name)
     }
 
     /// The app of a record, which may be written to `name`.
@@ -316,8 +326,7 @@ impl Mapped {
         match &self.rules.fixed_app {
             Some(app) => app.as_bytes(),
             None if cells[APP].is_empty() => optional.other_app.unwrap_or_default().as_bytes(),
-            None if self.templates_apps => templated(&cells[APP], name),
-            None => &cells[APP][..],
+            None => self.app_names.apply(&cells[APP], name),
         }
     }
 
@@ -365,23 +374,6 @@ fn whole_number<'a>(records: &'a [Cells<'_>]) -> Option<&'a [u8]> {
         records.iter().map(|cells| &cells[VALUE][..]).filter(|value| value.first().is_some_and(u8::is_ascii_digit));
     let are_whole = numbers.clone().all(|value| value.iter().all(u8::is_ascii_digit));
     numbers.find(|value| are_whole && value.iter().any(|digit| *digit != b'0'))
-}
-
-fn has_many_ids(apps: BTreeSet<&[u8]>) -> bool {
-    let mut name = String::new();
-    let templates: BTreeSet<Vec<u8>> = apps.iter().map(|app| templated(app, &mut name).to_vec()).collect();
-    apps.len() - templates.len() >= MERGED_APPS_MIN
-}
-
-/// An app that is a URL, a path or a request line, with the rules for routes applied to its path. The result may be in `name`.
-fn templated<'a>(app: &'a [u8], name: &'a mut String) -> &'a [u8] {
-    let Some(url) = std::str::from_utf8(app).ok().filter(|app| request_parts(app).is_some()) else { return app };
-    let is_scheme = |end: &usize| !url[..*end].contains('/');
-    let host = url.find("://").filter(is_scheme).map_or(0, |end| end + "://".len());
-    let Some(path) = url[host..].find('/').map(|slash| host + slash) else { return app };
-    Route::write_name("", &url[path..], name);
-    name.insert_str(0, &url[..path]);
-    name.as_bytes()
 }
 
 /// The events of a row that has the sum of several response times: one for its successes and one for its failures, with the average.

@@ -5,7 +5,7 @@
 use crate::json::has_escapes;
 use crate::left_out::LeftOut;
 use crate::stages::encoding::text;
-use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, Weight};
+use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
 
 /// An optional field. The first five are those of the native format. The others are the ways in which tools say the same.
@@ -32,6 +32,10 @@ pub enum OptionalField {
     Cluster,
     /// The app of a record that has none in the usual field.
     OtherApp,
+    /// Marks a span whose `tracestate` has a sampling threshold.
+    Sampled,
+    /// Marks a span whose route is a template.
+    Template,
 }
 
 impl OptionalField {
@@ -62,6 +66,9 @@ pub struct Optional<'a> {
     is_error_empty: bool,
     weight: Option<f64>,
     has_succeeded: Option<bool>,
+    is_sampled: bool,
+    /// What the route is.
+    pub route_kind: RouteKind,
     /// See [`OptionalField::Samples`] and [`OptionalField::Failures`]; 0 if they are missing.
     pub samples: u32,
     pub failures: u32,
@@ -83,8 +90,16 @@ impl<'a> Optional<'a> {
             method: &self.method,
             route: &self.route,
             outcome: Outcome::new(self.status, has_failed),
-            weight: self.weight.map_or(Weight::ONE, |weight| Weight::rounded(weight, record, time, response_time)),
+            weight: self
+                .weight
+                .map_or(Weight::ONE, |weight| Weight::rounded(requests(weight), record, time, response_time)),
         }
+    }
+
+    /// Returns whether the record is a sampled span whose weight is not read.
+    #[inline]
+    pub fn lacks_weight(&self) -> bool {
+        self.is_sampled && self.weight.is_none()
     }
 
     /// Returns the route as it is written; empty if the record has none.
@@ -152,6 +167,8 @@ impl<'a> Optional<'a> {
         match field {
             OptionalField::Success => self.has_succeeded = has_succeeded(value),
             OptionalField::Exception => self.has_failed = Some(!value.is_empty() && has_failed(value) == Some(true)),
+            OptionalField::Sampled => self.is_sampled = true,
+            OptionalField::Template => self.route_kind = RouteKind::Template,
             OptionalField::Samples => self.samples = count(),
             OptionalField::Failures => self.failures = count(),
             OptionalField::Message if value.starts_with(b"Number of samples in transaction") => {
@@ -234,6 +251,12 @@ impl<'a> Optional<'a> {
             _ => {}
         }
     }
+}
+
+/// Returns how many requests a weight stands for. No event stands for less than one, so such a number is the probability of sampling.
+#[inline]
+fn requests(weight: f64) -> f64 {
+    if weight > 0.0 && weight < 1.0 { weight.recip() } else { weight }
 }
 
 /// The method and the target of a request line, or an empty method and a URL or a path. `None` for any other text.

@@ -7,7 +7,9 @@ use crate::ndjson::check_time;
 use crate::reason::Reason;
 use crate::rejections::Rejections;
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, TimeLimits, Weight};
+use hourmark_model::domain::{
+    AppId, Details, Event, EventTime, Outcome, ResponseTime, RouteKind, RouteTemplates, TimeLimits, Weight,
+};
 use hourmark_model::format::{Batch, BatchBuilder};
 use std::collections::BTreeMap;
 
@@ -21,6 +23,7 @@ pub struct Sink<'s> {
     expired: Expired<'s>,
     partition_of: &'s dyn Fn(&str) -> u16,
     keeps_details: bool,
+    route_kind: RouteKind,
     has_dropped_weights: bool,
     /// The result of [`Sink::push_batch`].
     split: Batches,
@@ -37,6 +40,7 @@ impl<'s> Sink<'s> {
         partition_of: &'s dyn Fn(&str) -> u16,
     ) -> Sink<'s> {
         builder.clear();
+        *builder.templates() = RouteTemplates::default();
         Sink {
             builder,
             // A batch cannot hold later times.
@@ -44,6 +48,7 @@ impl<'s> Sink<'s> {
             expired,
             partition_of,
             keeps_details: true,
+            route_kind: RouteKind::Raw,
             has_dropped_weights: false,
             split: Vec::new(),
             left_out: BTreeMap::new(),
@@ -54,6 +59,19 @@ impl<'s> Sink<'s> {
     /// Accepts events of any time, into a single batch.
     pub fn unlimited(builder: &'s mut BatchBuilder) -> Sink<'s> {
         Sink::new(builder, TimeLimits::NONE, Expired::default(), &|_| 0)
+    }
+
+    /// Names routes by these templates. It must not have events yet. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn use_templates(&mut self, templates: RouteTemplates) {
+        *self.builder.templates() = templates;
+    }
+
+    /// Says what the routes of the following events are. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_route_kind(&mut self, kind: RouteKind) {
+        self.route_kind = kind;
     }
 
     /// Drops the routes, outcomes and weights of all events, including those that follow.
@@ -91,6 +109,12 @@ impl<'s> Sink<'s> {
         self.rejections.add(record, reason, app);
     }
 
+    /// Adds a warning, unless there is one of its kind. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn warn(&mut self, kind: &str, advice: &str) {
+        self.rejections.warn(kind, || advice.to_owned());
+    }
+
     /// Returns how many records of each kind were valid, but did not become events.
     pub fn left_out(&self) -> &BTreeMap<LeftOut, u64> {
         &self.left_out
@@ -118,8 +142,9 @@ impl<'s> Sink<'s> {
             self.has_dropped_weights = Batch::has_weights(bytes);
             batch.drop_details();
         }
+        let templates = self.builder.templates().clone();
         if batch.times().all(|time| check_time(&self.limits, time.0).is_ok() && !self.expired.may_contain(time)) {
-            self.split = batch.split_by(self.partition_of, |_, _| true);
+            self.split = batch.name_and_split(&templates, self.route_kind, self.partition_of, |_, _| true);
             return;
         }
         let mut record = 0;
@@ -131,7 +156,9 @@ impl<'s> Sink<'s> {
                 }
             }
         });
-        self.split = batch.split_by(self.partition_of, |app, time| self.check(app.as_bytes(), time).is_ok());
+        self.split = batch.name_and_split(&templates, self.route_kind, self.partition_of, |app, time| {
+            self.check(app.as_bytes(), time).is_ok()
+        });
     }
 
     /// Encodes the accepted events, and leaves the builder empty.
@@ -175,7 +202,7 @@ impl<'s> Sink<'s> {
         if !self.keeps_details {
             self.has_dropped_weights |= has_weight;
         } else if has_weight || !details.route.is_empty() || details.outcome != Outcome::UNKNOWN {
-            self.builder.describe_last(details);
+            self.builder.describe_last_as(self.route_kind, details);
         }
     }
 

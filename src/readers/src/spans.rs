@@ -7,14 +7,11 @@
 pub use crate::formats::objects::{elements, entries, scalar};
 
 use crate::options::RoutePattern;
-use hourmark_model::domain::Route;
+use hourmark_model::domain::{RouteKind, RouteTemplates, UNMATCHED};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The app of spans whose service has no name, as in OpenTelemetry's SDKs.
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
-
-/// The route of a 404 response that no route matched. Scanners would otherwise fill the list of routes.
-const UNMATCHED: &str = "(unmatched)";
 
 /// The gRPC codes that are a server's failure. The others blame the client, like HTTP's 4xx.
 const GRPC_FAILURES: [[&str; 2]; 6] = [
@@ -76,10 +73,21 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
 
 /// Returns whether one of the patterns matches a request. `name` is a buffer for the name of its route.
 pub fn is_excluded(patterns: &[RoutePattern], method: &str, route: &str, name: &mut String) -> bool {
+    is_excluded_as(RouteKind::Raw, patterns, method, route, name)
+}
+
+/// Like [`is_excluded`] for any kind of route. Users' templates play no part, because a retry must have the same events.
+pub fn is_excluded_as(
+    kind: RouteKind,
+    patterns: &[RoutePattern],
+    method: &str,
+    route: &str,
+    name: &mut String,
+) -> bool {
     if patterns.is_empty() {
         return false;
     }
-    Route::write_name(method, route, name);
+    RouteTemplates::default().write_name(kind, method, route, name);
     patterns.iter().any(|pattern| pattern.matches_name(name))
 }
 
@@ -163,6 +171,13 @@ impl<'a> Attributes<'a> {
 
     /// Returns the request of the span with this name. The name is the last choice for the route, because it may contain IDs.
     pub fn request(&self, span_name: &'a str) -> Request<'a> {
+        self.request_and_kind(span_name).0
+    }
+
+    /// Like [`Attributes::request`], and returns what the route is. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn request_and_kind(&self, span_name: &'a str) -> (Request<'a>, RouteKind) {
+        let mut kind = RouteKind::Template;
         let first = |texts: &[&'a str]| texts.iter().copied().find(|text| !text.is_empty());
         let mut method = if self.method == "_OTHER" { "" } else { self.method };
         let route = if !self.route.is_empty() {
@@ -171,16 +186,19 @@ impl<'a> Attributes<'a> {
             method = "";
             [UNMATCHED, "", ""]
         } else if let Some(path) = first(&[self.path, self.url]) {
+            kind = RouteKind::Raw;
             [path, "", ""]
         } else if !self.rpc_service.is_empty() && !self.rpc_method.is_empty() && !self.rpc_method.contains('/') {
             [self.rpc_service, "/", self.rpc_method]
         } else {
             // The name of an HTTP span begins with the method.
             method = "";
-            [first(&[self.rpc_method, self.destination_template, self.destination]).unwrap_or(span_name), "", ""]
+            let template = first(&[self.rpc_method, self.destination_template]);
+            kind = template.map_or(RouteKind::Raw, |_| RouteKind::Template);
+            [template.or(first(&[self.destination])).unwrap_or(span_name), "", ""]
         };
         let has_failed = self.has_failed || self.status.is_some_and(|status| status >= 500);
-        Request { method, route, status: self.status, has_failed }
+        (Request { method, route, status: self.status, has_failed }, kind)
     }
 }
 

@@ -12,6 +12,7 @@ pub fn check(body: &[u8]) {
         assert_eq!(grpc::frame(&message.bytes)[1..], body[1..]);
     }
     let other_rules = Rules {
+        weights: Some(true),
         app: "{deployment.environment.name}/{service.name}".parse().expect("a template"),
         exclude: vec!["/health*".parse().expect("a pattern")],
     };

@@ -1,14 +1,15 @@
 //! Bounds the routes of an app. Pure.
 //!
 //! An app has at most [`ROUTES_MAX`] routes on a UTC day and the day before it. A route with events on either day keeps its place, so a
-//! scanner cannot displace it, and places become free again after a day without events.
+//! scanner cannot displace it, and places become free again after a day without events. Only [`NOT_FOUND_ROUTES_MAX`] places go to
+//! routes that begin with a 404 response, so a scanner cannot keep new routes out either.
 //!
 //! Only the leader decides this, in log order, and its checkpoints carry the result. What it remembers is a cache of the stored rows and
 //! the open tables, so a new leader continues where the old one has stopped.
 
 use super::cells::ROUTE_NUMBER_MAX;
 use hashbrown::HashTable;
-use hourmark_model::domain::{AppId, Hour, ROUTES_MAX, Route};
+use hourmark_model::domain::{AppId, Hour, NOT_FOUND_ROUTES_MAX, ROUTES_MAX, Route, UNMATCHED};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -43,6 +44,10 @@ pub struct RoutePlaces {
 struct Day {
     /// The hashes of the names, ascending. A collision merely lets one more route in.
     routes: Vec<u64>,
+    /// How many of them were read from the store, which does not say how they began.
+    loaded: usize,
+    /// How many of the others began with a 404 response.
+    not_found: usize,
     /// Saves counting again for each URL of a scanner.
     is_full: bool,
     /// The last table that has used it.
@@ -86,7 +91,7 @@ impl RoutePlaces {
         if today.routes.len() >= ROUTES_MAX {
             return false;
         }
-        let day_before = Hour(day.0.checked_sub(24).unwrap_or(u32::MAX));
+        let day_before = day_before(day);
         if self.day(app, day_before, stored).routes.binary_search(&route.hash).is_err() {
             let [today, before] = [day, day_before].map(|day| &self.days[&(app.clone(), day)]);
             let new_today = || today.routes.iter().filter(|hash| before.routes.binary_search(hash).is_err()).count();
@@ -99,6 +104,32 @@ impl RoutePlaces {
         self.day(app, day, stored).routes.insert(place, route.hash);
         self.cached += 1;
         true
+    }
+
+    /// Returns the name under which a 404 response counts: its route if that has a place or may get one, and otherwise [`UNMATCHED`].
+    pub fn name_of_not_found<'r>(
+        &mut self,
+        app: &AppId,
+        day: Hour,
+        route: RouteName<'r>,
+        stored: &StoredRoutes<'_>,
+    ) -> RouteName<'r> {
+        let mut loaded = 0;
+        let mut not_found = 0;
+        for day in [day, day_before(day)] {
+            let day = self.day(app, day, stored);
+            if day.routes.binary_search(&route.hash).is_ok() {
+                return route;
+            }
+            loaded = day.loaded.max(loaded);
+            not_found += day.not_found;
+        }
+        // Without the second limit, each change of the leader would admit as many again.
+        if not_found >= NOT_FOUND_ROUTES_MAX || loaded + not_found >= ROUTES_MAX / 2 {
+            return RouteName::new(UNMATCHED);
+        }
+        self.day(app, day, stored).not_found += 1;
+        route
     }
 
     /// Notes that a new table begins.
@@ -122,11 +153,15 @@ impl RoutePlaces {
             let mut routes: Vec<_> = names.map(|name| RouteName::new(name).hash).collect();
             routes.sort_unstable();
             self.cached += DAY_ROUTES + routes.len();
-            Day { routes, is_full: false, table: 0 }
+            Day { loaded: routes.len(), routes, not_found: 0, is_full: false, table: 0 }
         });
         found.table = self.table;
         found
     }
+}
+
+fn day_before(day: Hour) -> Hour {
+    Hour(day.0.checked_sub(24).unwrap_or(u32::MAX))
 }
 
 impl OpenRoutes {
@@ -250,5 +285,25 @@ mod tests {
         app.places.begin_table();
         app.places.trim(true);
         assert_eq!(app.admit(1, "/real", 20), 20);
+    }
+
+    #[test]
+    fn paths_that_are_not_found_leave_room_for_real_routes_however_often_the_leader_changes() {
+        let mut app = App::default();
+        let (id, day) = (AppId::new("shop").unwrap(), Hour(24));
+        for leader in 0..12 {
+            app.places = RoutePlaces::default();
+            let routes: Vec<_> = app.stored.borrow().iter().map(|(_, route)| route.clone()).collect();
+            let stored = |_: &AppId, wanted| if wanted == day { routes.clone() } else { Vec::new() };
+            for path in (0..ROUTES_MAX).map(|number| format!("/probe/{leader}/{number}")) {
+                let route = app.places.name_of_not_found(&id, day, RouteName::new(&path), &stored);
+                assert!(app.places.admit(&id, day, route, &stored));
+                app.stored.borrow_mut().insert((day, Route::new(route.name).unwrap()));
+            }
+            assert!(app.stored.borrow().len() <= (leader + 1) * NOT_FOUND_ROUTES_MAX + 1);
+        }
+        assert_eq!(app.admit(1, "/real", ROUTES_MAX), ROUTES_MAX / 2);
+        let known = app.places.name_of_not_found(&id, day, RouteName::new("/real0"), &|_, _| Vec::new());
+        assert_eq!(known.name, "/real0");
     }
 }

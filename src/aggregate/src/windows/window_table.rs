@@ -323,7 +323,15 @@ impl WindowTable {
                 for ((time, value), detail) in events[next.clone()].iter().zip(&details[next]) {
                     let (window, is_late) = place(*time, 1);
                     let route = (detail.route as usize).checked_sub(1).map_or(0, |place| {
-                        let route = pass.routes[place];
+                        let mut route = pass.routes[place];
+                        if detail.outcome.status() == Some(404) {
+                            route = history.places.name_of_not_found(
+                                &app.id,
+                                window.hour().day(),
+                                route,
+                                history.stored_routes,
+                            );
+                        }
                         let admit = || history.places.admit(&app.id, window.hour().day(), route, history.stored_routes);
                         app.routes.number(&app.id, route, window.hour(), admit)
                     });

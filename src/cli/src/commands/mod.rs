@@ -23,5 +23,6 @@ pub mod settings;
 pub mod source;
 pub mod start;
 pub mod status;
+pub mod template;
 pub mod top;
 pub mod verify;

@@ -1,7 +1,6 @@
 //! `hourmark settings`: shows and changes how long hours and minutes are kept, and whether hours have quarters.
 
-use crate::cluster_view::NodeNames;
-use crate::confirm::{Confirmation, ask, new_key, tell_outcome};
+use crate::confirm::{Confirmation, ask, new_key, tell_outcome, tell_pending_settings};
 use crate::connection::Connection;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
@@ -103,11 +102,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell(format_args!("would {MINUTES_DELETED}"));
     } else if change.expired.events > 0 || confirmation.dry_run {
         tell_outcome(&client, &change.expired).await;
-    } else if !change.expired.pending_nodes.is_empty() {
-        let names = NodeNames::fetch(&client).await;
-        for node in change.expired.pending_nodes.iter().map(|id| names.name(*id)) {
-            tell(format_args!("{node} has not confirmed the settings yet; it will apply them when it catches up"));
-        }
+    } else {
+        tell_pending_settings(&client, &change.expired.pending_nodes).await;
     }
     show(&change.settings, arguments.output.format())
 }

@@ -79,6 +79,8 @@ struct ConnectionFlags {
     mut_arg("date_order", |flag| flag.help("Order of day and month in dates such as 01/02/2026: dmy or mdy")),
     mut_arg("decimal", |flag| flag.help("Decimal separator in numbers such as 1,234: point or comma")),
     mut_arg("log_format", |flag| flag.hide(true)),
+    mut_arg("route_template", |flag| flag.hide(true)),
+    mut_arg("openapi", |flag| flag.hide(true)),
     mut_arg("start", |flag| flag.hide(true)),
     mut_arg("keep_going", |flag| flag.hide(true))
 )]
@@ -200,6 +202,12 @@ impl Add {
     }
 
     fn request(&self) -> Result<SourceRequest, Failure> {
+        if !self.fields.template_flags().is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                "a source uses the cluster's route templates; run `hourmark template add`",
+            ));
+        }
         let mut sasl = None;
         if let (Some(mechanism), Some(username), Some(file)) = (self.sasl, &self.sasl_user, &self.sasl_password_file) {
             let password = read("--sasl-password-file", file)?.trim_end_matches(['\r', '\n']).to_owned();

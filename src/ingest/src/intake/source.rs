@@ -3,6 +3,7 @@
 use super::Error;
 use crate::request::read_body;
 use bytes::Bytes;
+use hourmark_model::domain::RouteKind;
 use hourmark_readers::{Format, Layout, Sink, without_details};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use xxhash_rust::xxh3::Xxh3Default;
@@ -59,6 +60,7 @@ pub(super) struct Native {
     pub(super) format: Format,
     pub(super) bytes: Bytes,
     pub(super) weight_field: Option<String>,
+    pub(super) route_kind: RouteKind,
 }
 
 impl Source for Native {
@@ -71,6 +73,7 @@ impl Source for Native {
         // client can fall back to version 1 under the same sequence number.
         let plain = if self.format == Format::Batch && hash.is_needed() { without_details(&self.bytes) } else { None };
         let weight_field = self.weight_field.as_deref();
+        sink.set_route_kind(self.route_kind);
         match plain {
             Some(plain) => {
                 hash.update(&plain);

@@ -168,7 +168,12 @@ async fn the_hash_of_a_body_is_xxh3_of_its_bytes_and_its_format_whatever_its_siz
         [(Format::Lines, ""), (Format::Json, "application/json"), (Format::Batch, "application/vnd.hourmark.batch")];
     for text in ["", "x", &lines(1), &lines(100), &lines(5000), &format!("{}x", lines(5000))] {
         for (format, mark) in formats {
-            let source = Arc::new(Native { format, bytes: Bytes::from(text.to_owned()), weight_field: None });
+            let source = Arc::new(Native {
+                route_kind: RouteKind::Raw,
+                format,
+                bytes: Bytes::from(text.to_owned()),
+                weight_field: None,
+            });
             let permit = Arc::new(permit());
             let (_, hash) =
                 site.intake.read(source, Hashing::Needed, TimeLimits::NONE, site.log.slots(), &permit).await.unwrap();

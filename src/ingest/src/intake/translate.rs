@@ -7,7 +7,7 @@ use crate::body::{Body, DecompressError};
 use crate::request::check_size;
 use crate::{authorization, body};
 use bytes::Bytes;
-use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_model::domain::{ProducerId, RouteKind, Sequence};
 use hourmark_model::format::Batch;
 use hourmark_readers::BYTE_ORDER_MARK;
 use hourmark_readers::{
@@ -132,6 +132,20 @@ impl Intake {
         producer: Option<(ProducerId, Sequence)>,
         permit: Permit,
     ) -> Result<(Receipt, Translation), Error> {
+        self.detect_and_submit_as(RouteKind::Raw, sent, options, weight_field, producer, permit).await
+    }
+
+    /// Like [`Intake::detect_and_submit`]. `route_kind`: what the routes of a native body or a batch are. Not part of the stable interface.
+    #[doc(hidden)]
+    pub async fn detect_and_submit_as(
+        &self,
+        route_kind: RouteKind,
+        sent: Sent,
+        options: Option<Box<Options>>,
+        weight_field: Option<String>,
+        producer: Option<(ProducerId, Sequence)>,
+        permit: Permit,
+    ) -> Result<(Receipt, Translation), Error> {
         if weight_field.is_some() && sent.declared == Declared::Format(Format::Batch) {
             return Err(Error::Unread(FIELDS_OF_BATCH.to_owned()));
         }
@@ -139,7 +153,7 @@ impl Intake {
         let source: Arc<dyn Source> = match detected {
             Detected::Native(mut body) => {
                 (body, permit) = self.decompress(body, permit).await?;
-                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field })
+                Arc::new(Native { format: body.format, bytes: body.bytes, weight_field, route_kind })
             }
             Detected::Converted(Converted { layout, lines }) => {
                 Arc::new(Converted { layout: layout.with_weights(weight_field.as_deref()), lines })

@@ -5,7 +5,7 @@ use crate::records::{self, RecordBatch};
 use crate::values::{Mapper, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::{Permit, Source as _};
-use hourmark_model::domain::{Expiry, TimeLimits, slot_of};
+use hourmark_model::domain::{Expiry, RouteTemplates, TimeLimits, slot_of};
 use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
 use std::cmp::Reverse;
@@ -35,6 +35,7 @@ pub struct Decoder {
     pub mapper: Arc<Mapper>,
     pub limits: TimeLimits,
     pub expiry: Option<Arc<Expiry>>,
+    pub templates: RouteTemplates,
     /// The Hourmark partition of each slot.
     pub slots: Arc<[PartitionId]>,
     /// The events to leave out. None of these offsets may lie inside a wanted range.
@@ -145,6 +146,7 @@ impl Decoder {
             if ahead.iter().any(|counted| counted.has_slot(slot)) { COUNTED } else { slots[usize::from(slot)].0 }
         };
         let mut sink = Sink::new(&mut self.builder, self.limits, Expired::by(self.expiry.as_deref()), &partition_of);
+        sink.use_templates(self.templates.clone());
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
         batches.retain(|(partition, ..)| *partition != COUNTED);

@@ -70,6 +70,7 @@ impl Writer {
             mapper,
             limits,
             expiry: self.append.expiry(),
+            templates: self.append.route_templates(),
             slots: self.append.slots(),
             counted,
             batch_bytes_max: settings.body_bytes_max,

@@ -43,7 +43,7 @@ pub use response_time::{NS_PER_MS, ResponseTime, ms_from_ns};
 pub use retention::{Expiry, Retention};
 pub use rfc3339::{fraction_ms, parse_rfc3339};
 pub use rollup::{EXACT_VALUES_MAX, Rollup, Values};
-pub use route::{ROUTE_BYTES_MAX, ROUTES_MAX, Route};
+pub use route::{NOT_FOUND_ROUTES_MAX, ROUTE_BYTES_MAX, ROUTES_MAX, Route, RouteKind, RouteTemplates, UNMATCHED, Url};
 pub use sketch::{BINS_MAX, RELATIVE_ACCURACY_DEFAULT, Sketch, SketchConfig};
 pub use statistic::{Bounded, Statistic};
 pub use time::{CLOCK_AHEAD_MAX_MS, EventTime, Hour, MS_PER_HOUR, TimeLimits};

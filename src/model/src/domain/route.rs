@@ -2,6 +2,16 @@
 //!
 //! The rules are fixed instead of learned from traffic, so that all nodes, and all attempts of a request, agree on the name.
 
+mod ids;
+mod randomness;
+mod templates;
+#[cfg(test)]
+mod tests;
+mod url;
+
+pub use templates::RouteTemplates;
+pub use url::Url;
+
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -16,39 +26,23 @@ pub const ROUTES_MAX: usize = 1000;
 /// Longer methods are ignored. The longest registered one, `UPDATEREDIRECTREF`, has 17 letters.
 const METHOD_BYTES_MAX: usize = 20;
 
-/// A hexadecimal segment of at least this length is an ID. Shorter ones may be words, such as `b2b`.
-const HEX_BYTES_MIN: usize = 8;
+/// The most routes of an app that may begin with a 404 response. Scanners probe thousands of paths that do not exist.
+pub const NOT_FOUND_ROUTES_MAX: usize = 100;
 
-/// Any segment of at least this length is an ID if it contains a digit and is not mostly words. This covers UUIDs, ULIDs and most tokens.
-const TOKEN_BYTES_MIN: usize = 20;
+/// The name under which 404 responses count if they have no route, or get no place for it.
+pub const UNMATCHED: &str = "(unmatched)";
 
-/// The longest extension that is kept after an ID, without its dot.
-const EXTENSION_BYTES_MAX: usize = 5;
-
-/// The classes of the bytes in a path, as bits. A letter is any byte that is in no other class.
-const LETTER: u8 = 1;
-const DIGIT: u8 = 2;
-const DOT: u8 = 4;
-/// May be removed or replaced.
-const SPECIAL: u8 = 8;
-/// Ends a segment.
-const END: u8 = 16;
-
-static CLASSES: [u8; 256] = {
-    let mut classes = [LETTER; 256];
-    let mut byte = 0;
-    while byte < classes.len() {
-        classes[byte] = match byte as u8 {
-            b'0'..=b'9' => DIGIT,
-            b'.' => DOT,
-            0..=b' ' | 0x7f | b';' => SPECIAL,
-            b'/' | b'?' | b'#' => END,
-            _ => LETTER,
-        };
-        byte += 1;
-    }
-    classes
-};
+/// What the text of a request's route is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum RouteKind {
+    /// A raw path or URL, or text of unknown origin.
+    #[default]
+    Raw,
+    /// The framework's own name for the route, which keeps its text.
+    Template,
+    /// A name that a client has made by these rules. Only users' templates still apply.
+    Named,
+}
 
 /// `GET /cart/{id}`, or the route alone if the method is unknown: 1 to [`ROUTE_BYTES_MAX`] bytes without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -84,22 +78,37 @@ impl Route {
     /// `path` is a template, a path or a URL. The origin, the query, the fragment and `;parameters` are removed, and each segment that
     /// looks like an ID becomes `{id}`. An empty or malformed `method` is left out. Applying the rules to a name leaves it unchanged.
     pub fn write_name(method: &str, path: &str, name: &mut String) {
+        RouteTemplates::default().write_name(RouteKind::Raw, method, path, name);
+    }
+}
+
+impl RouteTemplates {
+    /// Like [`Route::write_name`] for any kind of text, and with these templates. All formats and protocols name their routes here.
+    pub fn write_name(&self, kind: RouteKind, method: &str, text: &str, name: &mut String) {
         name.clear();
-        let path = path.trim_ascii();
-        if path.is_empty() {
+        let text = text.trim_ascii();
+        if text.is_empty() {
             return;
         }
+        if text.bytes().fold(false, |any, byte| any | byte.is_ascii_control()) {
+            return self.write_name(kind, method, &text.replace(|letter: char| letter.is_ascii_control(), "_"), name);
+        }
         push_method(method, name);
-        let may_change =
-            |byte: u8| byte.is_ascii_digit() | byte.is_ascii_control() | matches!(byte, b'?' | b'#' | b':' | b';');
-        if let Some(segments) = path.strip_prefix('/') {
-            push_segments(segments, name);
-        } else if let Some(segments) = after_origin(path) {
-            push_segments(segments, name);
-        } else if path.bytes().fold(false, |any, byte| any | may_change(byte)) {
-            push_template(path, name);
+        if kind == RouteKind::Template && !url::is_raw(text) {
+            name.push_str(text);
         } else {
-            name.push_str(path);
+            let url = Url::parse(text);
+            match self.find(&url) {
+                None if kind == RouteKind::Named => name.push_str(text),
+                None => {
+                    url.push_route_start(name);
+                    url.push_path_without_ids(name);
+                }
+                Some(template) => {
+                    url.push_route_start(name);
+                    name.push_str(template);
+                }
+            }
         }
         if name.len() > ROUTE_BYTES_MAX {
             // At a slash if there is one: the rest of a segment could look like an ID.
@@ -132,108 +141,6 @@ fn push_method(method: &str, name: &mut String) {
     }
 }
 
-/// Returns what follows the first slash after the host of a usual URL. [`push_template`] gives the same result, but takes much longer.
-#[inline]
-fn after_origin(url: &str) -> Option<&str> {
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
-    let end = rest.bytes().position(|byte| CLASSES[usize::from(byte)] == END)?;
-    rest[end..].strip_prefix('/')
-}
-
-/// Appends `path` with its IDs replaced. Text without a slash, such as the name of an RPC, is not a path and only loses a query.
-fn push_template(path: &str, name: &mut String) {
-    let path = path.split_once('?').filter(|(_, query)| query.contains('=')).map_or(path, |(path, _)| path);
-    let Some((head, segments)) = path.split_once('/') else { return push_printable(path, name) };
-    let (head, segments) = without_origin(head, &segments[..segments.find(['?', '#']).unwrap_or(segments.len())]);
-    push_printable(head, name);
-    push_segments(segments, name);
-}
-
-/// Appends the segments up to a query or a fragment, each after a slash. One pass classifies them, and most need nothing more.
-#[inline]
-fn push_segments(segments: &str, name: &mut String) {
-    let bytes = segments.as_bytes();
-    name.push('/');
-    // The text before `copied` is in the name. Runs of unchanged segments are copied together.
-    let (mut copied, mut start) = (0, 0);
-    loop {
-        let (mut end, mut classes) = (start, 0);
-        while let Some(class) = bytes.get(end).map(|byte| CLASSES[usize::from(*byte)]).filter(|class| *class != END) {
-            classes |= class;
-            end += 1;
-        }
-        let is_last = bytes.get(end) != Some(&b'/');
-        // A short segment with a letter is an ID only if the letter is in its extension.
-        let is_word = classes == LETTER | DIGIT && end - start < HEX_BYTES_MIN;
-        if classes & (DIGIT | SPECIAL) != 0 && !is_word {
-            name.push_str(&segments[copied..start]);
-            copied = end;
-            match classes {
-                DIGIT => name.push_str("{id}"),
-                _ if is_last => push_segment(segments[start..end].trim_ascii_end(), name),
-                _ => push_segment(&segments[start..end], name),
-            }
-        }
-        if is_last {
-            return name.push_str(&segments[copied..end]);
-        }
-        start = end + 1;
-    }
-}
-
-fn push_segment(segment: &str, name: &mut String) {
-    let segment = segment.split_once(';').map_or(segment, |(segment, _)| segment.trim_ascii_end());
-    let (stem, extension) = split_extension(segment);
-    push_printable(if is_id(stem) { "{id}" } else { stem }, name);
-    name.push_str(extension);
-}
-
-/// Removes the scheme and the host from the text before and after the first slash. A method may precede the scheme.
-fn without_origin<'a>(head: &'a str, segments: &'a str) -> (&'a str, &'a str) {
-    let (method, scheme) = head.split_at(head.rfind(' ').map_or(0, |space| space + 1));
-    if !scheme.eq_ignore_ascii_case("http:") && !scheme.eq_ignore_ascii_case("https:") {
-        return (head, segments);
-    }
-    (method, segments.strip_prefix('/').unwrap_or(segments).split_once('/').map_or("", |(_, segments)| segments))
-}
-
-/// Splits a segment before its extension, such as `.json` or `.mp4`.
-fn split_extension(segment: &str) -> (&str, &str) {
-    let is_extension = |text: &str| {
-        text.len() <= EXTENSION_BYTES_MAX
-            && text.starts_with(|first: char| first.is_ascii_alphabetic())
-            && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
-    };
-    segment.split_at(segment.rfind('.').filter(|dot| is_extension(&segment[dot + 1..])).unwrap_or(segment.len()))
-}
-
-fn is_id(segment: &str) -> bool {
-    let digits = segment.bytes().filter(u8::is_ascii_digit).count();
-    let is_placeholder = segment.starts_with(['{', ':', '<', '[', '(']);
-    let is_hex = || segment.len() >= HEX_BYTES_MIN && segment.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_token = || segment.len() >= TOKEN_BYTES_MIN && !is_mostly_words(segment);
-    digits > 0 && !is_placeholder && (digits == segment.len() || is_hex() || is_token())
-}
-
-/// Returns whether words make up more than half of a segment. Counting bytes instead of parts keeps `cs_test_<token>` an ID.
-fn is_mostly_words(segment: &str) -> bool {
-    // Control characters become underscores in the name.
-    let parts = segment.as_bytes().split(|byte| matches!(byte, b'-' | b'_') || byte.is_ascii_control());
-    let is_word = |part: &&[u8]| match part {
-        [first, rest @ ..] => first.is_ascii_alphabetic() && rest.iter().all(u8::is_ascii_lowercase),
-        [] => false,
-    };
-    2 * parts.filter(is_word).map(<[u8]>::len).sum::<usize>() > segment.len()
-}
-
-fn push_printable(text: &str, name: &mut String) {
-    if !text.bytes().any(|byte| byte.is_ascii_control()) {
-        return name.push_str(text);
-    }
-    // One byte for one, so that no segment grows into an ID.
-    name.extend(text.chars().map(|letter| if letter.is_ascii_control() { '_' } else { letter }));
-}
-
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
@@ -250,76 +157,5 @@ impl TryFrom<String> for Route {
 impl From<Route> for String {
     fn from(route: Route) -> String {
         route.0.as_ref().to_owned()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    fn name(method: &str, path: &str) -> String {
-        let mut name = "left over".to_owned();
-        Route::write_name(method, path, &mut name);
-        name
-    }
-
-    #[test]
-    fn ids_become_placeholders_and_templates_stay() {
-        for (method, path, expected) in [
-            ("GET", "/cart", "GET /cart"),
-            ("get", "/cart/77/items/3", "GET /cart/{id}/items/{id}"),
-            ("", "/cart/77?coupon=5#top", "/cart/{id}"),
-            ("", "/users/123e4567-e89b-12d3-a456-426614174000/", "/users/{id}/"),
-            ("", "/commits/7cac122f", "/commits/{id}"),
-            ("", "/orders/01ARZ3NDEKTSV4RRFFQ69G5FAV", "/orders/{id}"),
-            ("", "/api/v2/b2b/oauth2/recommendation-settings", "/api/v2/b2b/oauth2/recommendation-settings"),
-            ("", "/users/:id/{shipping_address_line_2}/<int:page>", "/users/:id/{shipping_address_line_2}/<int:page>"),
-            ("POST", "https://shop.example:8443/cart/7?x=/y", "POST /cart/{id}"),
-            ("", "http://shop.example?x=/y", "/"),
-            ("", "GET /cart/7", "GET /cart/{id}"),
-            ("", "shop.v1.Cart/AddItem", "shop.v1.Cart/AddItem"),
-            ("", "job 7?", "job 7?"),
-            ("", "search?q=a/b", "search"),
-            ("", "GET HTTPS://Shop.example/cart/7", "GET /cart/{id}"),
-            ("", "/cart;jsessionid=abc/7;v=2", "/cart/{id}"),
-            ("", "/users/1.json/7.mp4/v1.2", "/users/{id}.json/{id}.mp4/v1.2"),
-            (
-                "",
-                "/oauth2-authorization-server/3ds_authentication_callback",
-                "/oauth2-authorization-server/3ds_authentication_callback",
-            ),
-            ("", "/sessions/cs_test_a1B2c3D4e5F6g7H8", "/sessions/{id}"),
-            ("not a method", " /a\nb ", "/a_b"),
-            ("-", "/cart", "/cart"),
-            ("GET", "  ", ""),
-        ] {
-            assert_eq!(name(method, path), expected, "{method} {path}");
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-        #[test]
-        fn one_pass_gives_what_each_segment_gives_alone(path in "(/?([a-g{ ;.\u{1}\u{e9}-]|[0-9]{1,4}|[.]js)){0,40}([?#].{0,5})?") {
-            let mut expected = String::new();
-            for segment in path.split(['?', '#']).next().unwrap().trim_ascii_end().split('/') {
-                expected.push('/');
-                push_segment(segment, &mut expected);
-            }
-            let mut name = String::new();
-            push_segments(&path, &mut name);
-            prop_assert_eq!(name, expected);
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn every_name_is_valid_and_stays_as_it_is(method in "[a-zA-Z ]{0,4}", path in "([/a-g0-9?#{ =;._\u{1}\u{e9}-]|http:/|words){0,300}") {
-            let first = name(&method, &path);
-            prop_assert!(first.is_empty() || Route::is_valid(&first), "{first:?}");
-            prop_assert_eq!(name("", &first), first);
-        }
     }
 }

@@ -24,6 +24,9 @@ pub const LEVEL_BACKUPS: u16 = 7;
 /// [Fences](super::SourceFence) for sources.
 pub const LEVEL_FENCES: u16 = 8;
 
+/// Route templates in the settings.
+pub const LEVEL_TEMPLATES: u16 = 8;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

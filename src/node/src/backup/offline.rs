@@ -15,7 +15,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hourmark_backup::cluster::{ClusterError, Export, Metadata, Page, Source};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{EventTime, MinuteRetention, Retention, Window};
+use hourmark_model::domain::EventTime;
 use hourmark_model::format::{Baseline, FEATURE_LEVEL, LEVEL_BREAKDOWNS, PartitionHead, RecordTotals};
 use hourmark_store::{Engine, PartitionState, Policy, SeriesLayout, Store};
 use std::collections::BTreeMap;
@@ -255,8 +255,8 @@ fn newest_metadata(disks: &[Disk], nodes: &[StoppedNode]) -> Result<offline::Met
 fn read_metadata(stored: &offline::Metadata) -> io::Result<(Metadata, replay::Settings)> {
     let fixed = ClusterSettings::decode(&stored.settings)?;
     let changeable = stored.changeable_settings.clone();
-    let (_, window, minutes) = match changeable.is_empty() {
-        true => (Retention::default(), Window::default(), MinuteRetention::default()),
+    let (_, window, minutes, _) = match changeable.is_empty() {
+        true => Default::default(),
         false => current_settings::decode(&changeable).map_err(io::Error::other)?,
     };
     let settings = replay::Settings {

@@ -5,7 +5,7 @@ pub mod time_range;
 
 use crate::error::InvalidParameter;
 use crate::scan::EventFilter;
-use hourmark_model::domain::{AppId, EventTime, Hour, OutcomeKind, Quantile, Route};
+use hourmark_model::domain::{AppId, EventTime, Hour, OutcomeKind, Quantile, Route, RouteKind, RouteTemplates};
 use hourmark_model::format::{RouteFilter, Token};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -188,7 +188,7 @@ impl FilterParameters {
 
 fn parse_route(text: &str) -> Result<Route, InvalidParameter> {
     let mut name = String::new();
-    Route::write_name("", text, &mut name);
+    RouteTemplates::default().write_name(RouteKind::Template, "", text, &mut name);
     Route::new(&name).ok_or_else(|| InvalidParameter::new("route", "is blank: use a name such as `GET /cart/{id}`"))
 }
 

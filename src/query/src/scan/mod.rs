@@ -26,6 +26,8 @@ pub struct Scan {
     pub apps: Vec<AppFilter>,
     /// Their series.
     pub routes: RouteFilter,
+    /// Whether the one route that is selected may be a raw path. If no route has exactly this name, its IDs are then replaced.
+    pub may_be_path: bool,
     /// Only the successes or only the failures; `None` for all events.
     pub outcome: Option<OutcomeKind>,
     /// At most [`PERIODS_MAX`].
@@ -46,12 +48,17 @@ pub struct EventFilter {
 impl Scan {
     /// Returns a scan of all events of these apps, each as a whole.
     pub fn new(apps: Vec<AppFilter>, periods: Spans, keep: Reduction) -> Scan {
-        Scan { apps, routes: RouteFilter::Merged, outcome: None, periods, keep }
+        Scan { apps, routes: RouteFilter::Merged, may_be_path: false, outcome: None, periods, keep }
     }
 
     /// Returns the same scan of only some events.
     pub fn filtered(self, filter: &EventFilter) -> Scan {
-        Scan { routes: filter.route.clone().map_or(self.routes, RouteFilter::One), outcome: filter.outcome, ..self }
+        Scan {
+            routes: filter.route.clone().map_or(self.routes, RouteFilter::One),
+            may_be_path: filter.route.is_some(),
+            outcome: filter.outcome,
+            ..self
+        }
     }
 }
 

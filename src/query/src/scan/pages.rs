@@ -10,10 +10,10 @@ use crate::read::scan_message::SeriesResponse;
 use crate::request::Consistency;
 use crate::response::AsOf;
 use cluster_base::PartitionId;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, Minute, slot_of};
-use hourmark_model::format::{AppFilter, Cursor, ScanSelection, SeriesSelection, Spans};
+use hourmark_model::domain::{AppId, Minute, Route, slot_of};
+use hourmark_model::format::{AppFilter, Cursor, RouteFilter, ScanSelection, SeriesSelection, Spans};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -136,11 +136,9 @@ impl Query {
     }
 
     /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
-    async fn parts(
-        &self,
-        Scan { apps, routes, outcome, periods, keep }: Scan,
-        consistency: &Consistency,
-    ) -> Result<Vec<Part>, Error> {
+    async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
+        let routes = self.resolve_routes(&scan, consistency).await?;
+        let Scan { apps, outcome, periods, keep, .. } = scan;
         let is_local = matches!(consistency, Consistency::Local(_));
         if !is_local && !self.conditions().can_scan() {
             return Err(old_nodes());
@@ -176,6 +174,33 @@ impl Query {
             }
         }
         Ok(divided)
+    }
+
+    /// Replaces the IDs in a selected route, unless a route of exactly that name has events. Templates and the names that earlier
+    /// releases have stored can have what looks like an ID.
+    fn resolve_routes<'a>(
+        &'a self,
+        scan: &'a Scan,
+        consistency: &'a Consistency,
+    ) -> BoxFuture<'a, Result<RouteFilter, Error>> {
+        Box::pin(async move {
+            let (RouteFilter::One(route), true) = (&scan.routes, scan.may_be_path) else {
+                return Ok(scan.routes.clone());
+            };
+            let mut name = String::new();
+            Route::write_name("", route.as_str(), &mut name);
+            let Some(replaced) = Route::new(&name).filter(|replaced| replaced != route) else {
+                return Ok(scan.routes.clone());
+            };
+            let hours = scan.periods.hours();
+            let whole = Some(Minute::of(hours.start)..Minute::of(hours.end)).filter(|whole| !whole.is_empty());
+            let exact = Scan {
+                routes: scan.routes.clone(),
+                ..Scan::new(scan.apps.clone(), Spans(Vec::from_iter(whole)), Reduction::Totals)
+            };
+            let (found, _) = self.run_scan(exact, consistency).await?;
+            Ok(if found.totals.is_empty() { RouteFilter::One(replaced) } else { scan.routes.clone() })
+        })
     }
 
     /// Returns the next page of a part, and the rest of the part.

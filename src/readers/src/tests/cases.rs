@@ -1,7 +1,7 @@
 //! The files in `tests/formats`, with the results in `cases/expected-requests.txt`.
 
 use super::*;
-use hourmark_model::domain::{OutcomeKind, ResponseTime, Route};
+use hourmark_model::domain::{OutcomeKind, ResponseTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -26,16 +26,14 @@ fn results(input: &[u8], options: &str) -> Result<(String, Results), String> {
     plan.lines(input).read_to_end(&mut lines).map_err(|error| error.to_string())?;
     let mut results = Results::default();
     let mut apps = BTreeMap::<String, [u64; 4]>::new();
-    let (rejections, left_out) = plan.layout.for_each_event(&lines, &mut |_, event| {
+    let (rejections, left_out) = plan.layout.for_each_named(&lines, |event, route| {
         let weight = u64::from(event.details.weight.get());
         let [count, failed, sum, max] = apps.entry(event.app_id.to_owned()).or_default();
         *count += weight;
         *failed += weight * u64::from(event.details.outcome.kind() == Some(OutcomeKind::Error));
         *sum += weight * event.response_time.0;
         *max = event.response_time.0.max(*max);
-        let mut route = String::new();
-        Route::write_name(event.details.method, event.details.route, &mut route);
-        results.routes.insert(route);
+        results.routes.insert(route.to_owned());
         results.hours.insert(event.time.to_string()[..13].to_owned());
     });
     let (encoded, counted) = plan.layout.encode_counting(&lines);

@@ -4,7 +4,8 @@
 //! `/v1/cluster` shows the cluster as this node knows it, `/v1/digest` the digests of its replicas (equal at equal offsets,
 //! if nothing is wrong), `/v1/quarantine` the entries that could not be aggregated, and `/metrics` all metrics.
 //! `/v1/nodes` drains and removes nodes. `/v1/erase` and `DELETE /v1/apps` erase hours, and
-//! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics that the cluster reads.
+//! `/v1/settings` says how long they are kept. `/v1/sources` manages the Kafka topics that the cluster reads, and
+//! `/v1/templates` the templates that name routes.
 
 mod eraser;
 mod routes;
@@ -16,5 +17,6 @@ pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;
 pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
+pub use routes::templates::{TemplateStore, template_endpoints};
 pub use source::{Progress, Source};
 pub use sources::{SourceAction, SourceError, SourceManager};

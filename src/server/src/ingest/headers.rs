@@ -3,12 +3,13 @@
 use crate::http::Problem;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use hourmark_ingest::intake::Declared;
-use hourmark_model::domain::{ProducerId, Sequence};
+use hourmark_model::domain::{ProducerId, RouteKind, Sequence};
 use hourmark_readers::Encoding;
 
 /// The headers of a request, checked.
 pub struct Headers {
     pub declared: Declared,
+    pub route_kind: RouteKind,
     pub encoding: Encoding,
     /// The producer, and the sequence that it gave to this request.
     pub producer: Option<(ProducerId, Sequence)>,
@@ -20,7 +21,13 @@ impl Headers {
     /// Reads the headers. The refusal of an invalid value names the header.
     pub fn of(headers: &HeaderMap) -> Result<Headers, Problem> {
         let length = length(headers);
-        Ok(Headers { declared: declared(headers)?, encoding: encoding(headers)?, producer: producer(headers)?, length })
+        Ok(Headers {
+            declared: declared(headers)?,
+            route_kind: route_kind(headers),
+            encoding: encoding(headers)?,
+            producer: producer(headers)?,
+            length,
+        })
     }
 }
 
@@ -44,6 +51,16 @@ fn declared(headers: &HeaderMap) -> Result<Declared, Problem> {
                       text/csv or application/vnd.hourmark.batch, or omit the header to detect the format";
         Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
     })
+}
+
+/// This is a parameter of the media type, because older nodes ignore those, and reject unknown query parameters.
+fn route_kind(headers: &HeaderMap) -> RouteKind {
+    let media_type = headers.get(header::CONTENT_TYPE).and_then(ascii).unwrap_or_default();
+    if media_type.split(';').any(|parameter| parameter.trim() == "routes=named") {
+        RouteKind::Named
+    } else {
+        RouteKind::Raw
+    }
 }
 
 /// The `Content-Length`.

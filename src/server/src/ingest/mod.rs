@@ -137,7 +137,7 @@ async fn accept(
     headers: Headers,
     body: axum::body::Body,
 ) -> Result<(Receipt, Translation), Problem> {
-    let Headers { declared, encoding, mut producer, length } = headers;
+    let Headers { declared, route_kind, encoding, mut producer, length } = headers;
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(allowance);
     let bytes = receive::body(intake, length, body, &mut permit).await?;
     let mut sent = Sent { declared, encoding, bytes, mapping: None, is_strict };
@@ -147,5 +147,8 @@ async fn accept(
             Box::pin(intake.identify_by_body(sent, &query, permit)).await.map_err(errors::deduplication)?;
         producer = Some(identity);
     }
-    intake.detect_and_submit(sent, options, weight_field, producer, permit).await.map_err(errors::rejection)
+    intake
+        .detect_and_submit_as(route_kind, sent, options, weight_field, producer, permit)
+        .await
+        .map_err(errors::rejection)
 }

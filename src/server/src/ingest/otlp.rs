@@ -15,8 +15,9 @@ use axum::response::Response;
 use axum::routing::post;
 use hourmark_ingest::{Error, Intake};
 use hourmark_metrics::OtlpMetrics;
-use hourmark_otlp::{AppTemplate, Encoding, Exported, PartialSuccess, Rules, Signal, grpc};
-use hourmark_readers::{Encoding as Compression, RoutePattern};
+pub use hourmark_otlp::Rules;
+use hourmark_otlp::{AppTemplate, Encoding, Exported, PartialSuccess, Signal, grpc};
+use hourmark_readers::Encoding as Compression;
 use std::sync::Arc;
 use std::time::Duration;
 use utoipa::{OpenApi, ToSchema};
@@ -24,11 +25,14 @@ use utoipa::{OpenApi, ToSchema};
 /// The header with the [`AppTemplate`].
 const APP_HEADER: &str = "Hourmark-App";
 
+/// The header that says whether spans have weights.
+const WEIGHTS_HEADER: &str = "Hourmark-Weights";
+
 /// When to retry a request that needs an upgrade of the cluster.
 const RETRY_AFTER_UPGRADE: Duration = Duration::from_secs(5);
 
-/// The routes of this module. `exclude`: the routes whose spans are ignored.
-pub fn endpoints(intake: Intake, exclude: &[RoutePattern], metrics: OtlpMetrics) -> Endpoints {
+/// The routes of this module. The headers of a request override `defaults`.
+pub fn endpoints(intake: Intake, defaults: Rules, metrics: OtlpMetrics) -> Endpoints {
     let mut routes = Router::new();
     for signal in Signal::ALL {
         let handler = match signal {
@@ -38,14 +42,14 @@ pub fn endpoints(intake: Intake, exclude: &[RoutePattern], metrics: OtlpMetrics)
         };
         routes = routes.route(signal.http_path(), handler.clone()).route(signal.grpc_path(), handler);
     }
-    let routes = routes.with_state(Receiver { intake, exclude: exclude.into(), metrics });
+    let routes = routes.with_state(Receiver { intake, defaults: Arc::new(defaults), metrics });
     Endpoints { routes, openapi: Api::openapi(), shortcut: None }
 }
 
 #[derive(Clone)]
 struct Receiver {
     intake: Intake,
-    exclude: Arc<[RoutePattern]>,
+    defaults: Arc<Rules>,
     metrics: OtlpMetrics,
 }
 
@@ -67,7 +71,8 @@ struct OtlpMessage {}
 /// request becomes one event. A body that is sent again counts once.
 #[utoipa::path(post, path = "/v1/traces", tag = "otlp", request_body = OtlpMessage,
     params(
-        ("Hourmark-App" = Option<String>, Header, min_length = 1, max_length = 256, example = "{service.name}", description = "A template for app names, with resource attributes in braces")
+        ("Hourmark-App" = Option<String>, Header, min_length = 1, max_length = 256, example = "{service.name}", description = "A template for app names, with resource attributes in braces"),
+        ("Hourmark-Weights" = Option<bool>, Header, description = "Whether the sampling threshold in `tracestate` becomes a weight. The default is the setting `otlp_weights`")
     ),
     responses(
         (status = 200, description = "All valid spans are stored durably. `partialSuccess` counts the others",
@@ -132,9 +137,10 @@ fn transport(request: &Request) -> Result<Transport, Problem> {
 }
 
 async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> Result<Exported, Problem> {
-    let Receiver { intake, exclude, .. } = receiver;
+    let Receiver { intake, defaults, .. } = receiver;
     let (head, body) = request.into_parts();
-    let rules = Rules { app: app_template(&head.headers)?, exclude: exclude.to_vec() };
+    let weights = weights(&head.headers)?.or(defaults.weights);
+    let rules = Rules { app: app_template(&head.headers)?, exclude: defaults.exclude.clone(), weights };
     let Caller(quota) = Caller::of(&head.extensions);
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
     let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;
@@ -157,6 +163,12 @@ fn app_template(headers: &HeaderMap) -> Result<AppTemplate, Problem> {
     let text =
         str::from_utf8(value.as_bytes()).map_err(|_| Problem::bad_parameter(APP_HEADER, "is not valid UTF-8"))?;
     text.parse().map_err(|why: &str| Problem::bad_parameter(APP_HEADER, why))
+}
+
+fn weights(headers: &HeaderMap) -> Result<Option<bool>, Problem> {
+    let Some(value) = headers.get(WEIGHTS_HEADER) else { return Ok(None) };
+    let parsed = value.to_str().ok().and_then(|text| text.to_ascii_lowercase().parse().ok());
+    parsed.map(Some).ok_or_else(|| Problem::bad_parameter(WEIGHTS_HEADER, "must be true or false"))
 }
 
 fn grpc_compression(headers: &HeaderMap) -> Result<Compression, Problem> {

@@ -170,10 +170,10 @@ fn events_go_to_their_app_and_hour() {
 #[test]
 fn routes_minutes_and_weights_reach_the_cells_and_scans() {
     let (config, mut batch) = (SketchConfig::default(), BatchBuilder::default());
-    let scanned: Vec<_> = (0..ROUTES_MAX + 9).map(|url| format!("/scan-{url}")).collect();
+    let scanned: Vec<_> = (0..ROUTES_MAX + 9).map(|url| format!("/scan{url}")).collect();
     let real =
         [("/cart", 0, 500, 1), ("/cart", 61, 200, 1), ("", 62, 200, 1), ("/cart", 62, 500, 10), ("/cart", 300, 200, 1)];
-    for (route, minute, status, weight) in real.into_iter().chain(scanned.iter().map(|url| (&url[..], 70, 404, 1))) {
+    for (route, minute, status, weight) in real.into_iter().chain(scanned.iter().map(|url| (&url[..], 70, 403, 1))) {
         let (outcome, weight) = (Outcome::new(Some(status), None), Weight(u16::try_into(weight).unwrap()));
         let details = Details { method: "", route, outcome, weight };
         batch.add_event(&Event { app_id: "a", time: Minute(minute).start(), response_time: ResponseTime(5), details });

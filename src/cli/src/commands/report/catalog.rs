@@ -4,7 +4,8 @@
 //! an older copy gives either the same answer or none.
 
 use hashbrown::HashTable;
-use hourmark_model::domain::{ROUTES_MAX, Route};
+use hourmark_model::domain::{NOT_FOUND_ROUTES_MAX, Outcome, ROUTES_MAX, Route, UNMATCHED};
+use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Further apps count as the app `(other)`. A series takes up to a few KB on each thread.
@@ -20,6 +21,8 @@ pub struct Catalog {
     series: Vec<Series>,
     app_count: usize,
     route_count: usize,
+    /// For each app, the number of routes that began with a 404 response. Copies do not have it.
+    not_found: BTreeMap<Box<str>, usize>,
 }
 
 /// Each app has a series with an empty route, which comes before its other series.
@@ -34,6 +37,24 @@ pub struct Series {
 }
 
 impl Catalog {
+    /// Like [`Catalog::lookup`], but leaves each 404 response for an unknown route to [`Catalog::admit_event`].
+    #[inline]
+    pub fn lookup_event(&self, app: &str, route: &str, outcome: Outcome) -> Option<&Series> {
+        if outcome.status() == Some(404) { self.find(app, route) } else { self.lookup(app, route) }
+    }
+
+    /// Like [`Catalog::admit`], but only a few routes of an app may begin with a 404 response.
+    pub fn admit_event(&mut self, app: &str, route: &str, outcome: Outcome) -> &Series {
+        if outcome.status() == Some(404) && !route.is_empty() && self.find(app, route).is_none() {
+            let count = self.not_found.entry(self.within_limits(app, route).0.into()).or_default();
+            if *count == NOT_FOUND_ROUTES_MAX {
+                return self.admit(app, UNMATCHED);
+            }
+            *count += 1;
+        }
+        self.admit(app, route)
+    }
+
     /// Returns the series in which an event counts, or `None` if [`Catalog::admit`] has to add it.
     #[inline]
     pub fn lookup(&self, app: &str, route: &str) -> Option<&Series> {

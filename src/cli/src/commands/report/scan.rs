@@ -12,7 +12,7 @@ use super::window::Window;
 use crate::commands::send::{Chunker, Piece};
 use crate::failure::{Failure, Outcome};
 use cluster::environment::lock;
-use hourmark_model::domain::{Details, EventTime, Route, SketchConfig};
+use hourmark_model::domain::{Details, EventTime, SketchConfig};
 use hourmark_readers::{Layout, LeftOut, Reason, Rejections};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -126,7 +126,7 @@ impl<'a> Scan<'a> {
                 let parsed = promise.recv().expect("a worker finishes each chunk that it takes");
                 let parsed = parsed.map_err(|error| Failure::io(format!("reading {name}"), &error))?;
                 for (app, route, sample) in &parsed.unlisted {
-                    tally.record(lock(catalog).admit(app, route), sample);
+                    tally.record(lock(catalog).admit_event(app, route, sample.outcome), sample);
                 }
                 if let Some((first, last)) = parsed.extent {
                     *extent = Some(extent.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
@@ -182,20 +182,18 @@ impl Worker<'_> {
         let range = self.window.range(self.start.get().copied().unwrap_or_default());
         let mut first = EventTime(u64::MAX);
         let mut last = EventTime(0);
-        let mut route = String::new();
-        let (rejections, left_out) = self.layout.for_each_event(&body.bytes, &mut |_, event| {
+        let (rejections, left_out) = self.layout.for_each_named(&body.bytes, |event, route| {
             parsed.remarks.events += 1;
             first = first.min(event.time);
             last = last.max(event.time);
             if !range.contains(&event.time) {
                 return;
             }
-            let Details { method, route: path, outcome, weight } = event.details;
-            Route::write_name(method, path, &mut route);
+            let Details { outcome, weight, .. } = event.details;
             let sample = Sample { time: event.time, value: event.response_time, outcome, weight };
-            match self.catalog.lookup(event.app_id, &route) {
+            match self.catalog.lookup_event(event.app_id, route, outcome) {
                 Some(series) => self.tally.record(series, &sample),
-                None => parsed.unlisted.push((event.app_id.to_owned(), route.clone(), sample)),
+                None => parsed.unlisted.push((event.app_id.to_owned(), route.to_owned(), sample)),
             }
         });
         parsed.extent = (first <= last).then_some((first, last));

@@ -1,9 +1,12 @@
 //! The flags that say which fields of an input are meant. `send` and `erase --file` must be given the same.
 
+use crate::failure::Failure;
+use crate::openapi;
 use crate::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_model::zone::Zone;
 use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit};
+use std::path::PathBuf;
 
 /// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -27,7 +30,7 @@ pub struct Fields {
     /// Field with the status
     #[arg(long, value_name = "FIELD")]
     status_field: Option<String>,
-    /// For sampled events, the field with the number of requests that each event stands for
+    /// For sampled events, the field with the number of requests that each event stands for. For spans: tracestate
     #[arg(long, value_name = "FIELD")]
     pub weight_field: Option<String>,
     /// Unit of the response time: s, ms, us or ns
@@ -51,6 +54,12 @@ pub struct Fields {
     /// Leave out the routes that match, such as '/health*' or 'OPTIONS *'. Can be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<RoutePattern>,
+    /// Count the paths that match as one route, such as '/shop/{slug}/reviews'. Can be repeated
+    #[arg(long, value_name = "TEMPLATE")]
+    route_template: Vec<String>,
+    /// Use the paths of this OpenAPI description as route templates. Can be repeated
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    openapi: Vec<PathBuf>,
     /// Continue even if the first lines contain no valid event. An unrecognized format is read as NDJSON
     #[arg(long)]
     pub keep_going: bool,
@@ -83,6 +92,20 @@ impl Fields {
     pub fn weighted(&self, mut plan: Plan) -> Plan {
         plan.layout = plan.layout.with_weights(self.weight_field.as_deref());
         plan
+    }
+
+    /// Makes a plan read the weights, and name routes by the templates.
+    pub fn applied_to(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        plan.layout = plan.layout.with_templates(openapi::templates(&self.route_template, &self.openapi)?);
+        Ok(self.weighted(plan))
+    }
+
+    /// Returns the flags for templates, with a blank before them. They are not among [`Fields::flags`], because they change no event's identity.
+    pub fn template_flags(&self) -> String {
+        let templates = self.route_template.iter().map(|template| format!(" --route-template {}", quoted(template)));
+        templates
+            .chain(self.openapi.iter().map(|file| format!(" --openapi {}", quoted(&file.to_string_lossy()))))
+            .collect()
     }
 
     /// These, and what the input has shown of its dates and numbers.

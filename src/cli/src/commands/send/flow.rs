@@ -351,7 +351,7 @@ impl Flow<'_> {
         let flags = self.same_requests(&format!(" --resume-at {first_open}{cuts}"));
         format!(
             "To resume without counting any event twice, send the same input again with these flags:\n  {flags}{}",
-            fields.flags()
+            fields.flags() + &fields.template_flags()
         )
     }
 

@@ -119,7 +119,7 @@ impl Input {
             let plan = plan_or_failure(recognised, &name, fields, is_cut && !head.contains(&0))?;
             (plan.lines(Cursor::new(head).chain(reader)), plan)
         };
-        let plan = fields.weighted(plan);
+        let plan = fields.applied_to(plan)?;
         let change = Arc::<OnceLock<ColumnsChange>>::default();
         Ok(Input {
             lines: Box::new(UntilChange(lines, change.clone())),

@@ -499,7 +499,7 @@ impl Run<'_> {
             as_they_were: arguments
                 .rejected_lines
                 .as_deref()
-                .map(|path| (path, learned.flags() + &arguments.connection.flags())),
+                .map(|path| (path, learned.flags() + &learned.template_flags() + &arguments.connection.flags())),
             is_any_rejected_for_time: self.report.is_any_rejected_for_time(),
         };
         self.advice.extend(run.advice());

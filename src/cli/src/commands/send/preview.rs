@@ -8,7 +8,7 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{self, Format, Table};
 use crate::process::tell;
 use hourmark_client::LineError;
-use hourmark_model::domain::{Event, OutcomeKind, Route};
+use hourmark_model::domain::{Event, OutcomeKind};
 use hourmark_readers::{HEAD_BYTES, Layout, Reason};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -124,7 +124,7 @@ impl Preview {
 
     fn read_line(&mut self, number: u64, line: &[u8], layout: &Layout) {
         let (rejections, left_out) =
-            layout.for_each_event(line, &mut |_, event| self.events.push(Row::of(number, event)));
+            layout.for_each_named(line, |event, route| self.events.push(Row::of(number, event, route)));
         for &(place, reason) in &rejections.listed {
             self.reject(number, reason, rejections.message(place, reason));
         }
@@ -157,14 +157,12 @@ impl Preview {
 }
 
 impl Row {
-    fn of(line: u64, event: &Event<'_>) -> Row {
-        let mut route = String::new();
-        Route::write_name(event.details.method, event.details.route, &mut route);
+    fn of(line: u64, event: &Event<'_>, route: &str) -> Row {
         Row {
             line,
             timestamp: event.time.to_string(),
             app_id: event.app_id.to_owned(),
-            route: (!route.is_empty()).then_some(route),
+            route: (!route.is_empty()).then(|| route.to_owned()),
             status: event.details.outcome.status(),
             failed: event.details.outcome.kind().map(|kind| kind == OutcomeKind::Error),
             response_time_ms: event.response_time.as_ms(),

@@ -7,7 +7,7 @@ use crate::body_format::BodyFormat;
 use crate::process::tell;
 use bytes::Bytes;
 use cluster::environment::Tasks;
-use hourmark_client::{Client, Error, Events, Receipt, Rejection, batch_media_type};
+use hourmark_client::{Client, Error, Events, Receipt, Rejection};
 use hourmark_model::format::Batch;
 use hourmark_readers::{Layout, without_details};
 use std::cell::Cell;
@@ -110,7 +110,7 @@ impl Sender<'_> {
     }
 
     fn sends_lines(&self, layout: &Layout) -> bool {
-        layout.is_usual() && !layout.has_weights() && self.format == BodyFormat::Ndjson
+        layout.is_default() && self.format == BodyFormat::Ndjson
     }
 
     pub async fn request(&self, sequence: u64, body: Bytes, format: BodyFormat) -> Result<Receipt, Error> {
@@ -153,7 +153,11 @@ impl Sender<'_> {
         body: Bytes,
         format: BodyFormat,
     ) -> Result<Result<Receipt, Rejection>, Error> {
-        let media_type = if format == BodyFormat::Binary { batch_media_type(&body) } else { format.media_type() };
+        let media_type = match format {
+            // The node must not take the literal parts of templates for IDs.
+            BodyFormat::Binary if Batch::has_details(&body) => "application/vnd.hourmark.batch.v2; routes=named",
+            _ => format.media_type(),
+        };
         let (body, encoding) = self.compress(body).await;
         let events = Events { body, media_type, encoding, producer: &self.producer, sequence, errors_max: LINES_MAX };
         self.client.offer(&events, || self.progressed_at.get() + self.timeout).await

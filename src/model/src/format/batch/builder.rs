@@ -4,7 +4,7 @@ use super::details::{self, Detail};
 use super::names::Names;
 use super::routes::Routes;
 use super::{Batch, SCALES, VERSION, VERSION_WITH_DETAILS};
-use crate::domain::{self, Details, EventTime, ResponseTime};
+use crate::domain::{self, Details, EventTime, ResponseTime, RouteKind, RouteTemplates};
 use crate::format::codec::{self, VARINT_BYTES_MAX, put_bytes, put_varint, write_varint, zigzag};
 use bytes::Bytes;
 
@@ -69,7 +69,20 @@ impl BatchBuilder {
     /// Sets the optional fields of the event that was added last. There must be one (asserted).
     #[inline]
     pub fn describe_last(&mut self, details: &Details<'_>) {
-        let route = self.routes.number(details.method, details.route);
+        self.describe_last_as(RouteKind::Raw, details);
+    }
+
+    /// Returns the templates that name the routes. Change them only while the builder is empty. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn templates(&mut self) -> &mut RouteTemplates {
+        &mut self.routes.templates
+    }
+
+    /// Like [`BatchBuilder::describe_last`] for any kind of route. Not part of the stable interface.
+    #[doc(hidden)]
+    #[inline]
+    pub fn describe_last_as(&mut self, kind: RouteKind, details: &Details<'_>) {
+        let route = self.routes.number(kind, details.method, details.route);
         let detail = Detail { route, outcome: details.outcome, weight: details.weight };
         if detail != Detail::default() {
             self.details.resize(self.events.len(), Detail::default());

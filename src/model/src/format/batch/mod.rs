@@ -273,7 +273,12 @@ mod tests {
     fn too_many_names_cost_the_rarest_routes_their_names_but_no_event() {
         let mut builder = BatchBuilder::default();
         for url in 0..30_000 {
-            builder.add_event(&event("a", &format!("/{}/x{url}", "y".repeat(200)), Some(404), 1));
+            builder.add_event(&event(
+                "a",
+                &format!("/{}/x{}/x{}", "y".repeat(200), url / 100, url % 100),
+                Some(404),
+                1,
+            ));
         }
         (0..2).for_each(|_| builder.add_event(&event("a", "/cart", Some(200), 1)));
         let details = details(&builder.finish());

@@ -4,7 +4,7 @@
 //! turn out not to repeat, like the raw URLs of a log.
 
 use super::names::Names;
-use crate::domain::{ROUTE_BYTES_MAX, Route};
+use crate::domain::{ROUTE_BYTES_MAX, RouteKind, RouteTemplates};
 
 /// Paths with IDs seldom repeat, so remembering more would only take memory.
 const PATHS_MAX: usize = 4096;
@@ -12,12 +12,14 @@ const PATHS_MAX: usize = 4096;
 /// Paths are no longer looked up when the new ones outnumber the repeated ones by this many. 1,000 routes in random order stay below it.
 const LEAD_MAX: usize = 512;
 
-/// Separates a method from its path. It does not occur in UTF-8.
-const SEPARATOR: u8 = 0xff;
+/// Separates a method from its path, after the kind of the path is added. These bytes do not occur in UTF-8.
+const SEPARATOR: u8 = 0xf8;
 
 /// The distinct routes, numbered from 1 in the order in which they were added.
 #[derive(Default)]
 pub struct Routes {
+    /// They must not change while there are routes.
+    pub templates: RouteTemplates,
     names: Names,
     /// Methods with their paths, as events had them.
     paths: Names,
@@ -34,20 +36,20 @@ pub struct Routes {
 impl Routes {
     /// Returns the number of a request's route, which is added if it is new; 0 if it has none.
     #[inline]
-    pub fn number(&mut self, method: &str, path: &str) -> u32 {
+    pub fn number(&mut self, kind: RouteKind, method: &str, path: &str) -> u32 {
         if path.is_empty() || self.numbers.len() >= self.hits + LEAD_MAX || method.len() + path.len() > ROUTE_BYTES_MAX
         {
-            return self.name_and_number(method, path);
+            return self.name_and_number(kind, method, path);
         }
         self.path.clear();
         self.path.extend_from_slice(method.as_bytes());
-        self.path.push(SEPARATOR);
+        self.path.push(SEPARATOR + kind as u8);
         self.path.extend_from_slice(path.as_bytes());
         if let Some(known) = self.paths.find(&self.path) {
             self.hits += 1;
             return self.numbers[known as usize];
         }
-        let number = self.name_and_number(method, path);
+        let number = self.name_and_number(kind, method, path);
         if self.numbers.len() < PATHS_MAX {
             self.paths.number(&self.path);
             self.numbers.push(number);
@@ -73,8 +75,8 @@ impl Routes {
         self.hits = 0;
     }
 
-    fn name_and_number(&mut self, method: &str, path: &str) -> u32 {
-        Route::write_name(method, path, &mut self.name);
+    fn name_and_number(&mut self, kind: RouteKind, method: &str, path: &str) -> u32 {
+        self.templates.write_name(kind, method, path, &mut self.name);
         if self.name.is_empty() { 0 } else { self.names.number(self.name.as_bytes()) + 1 }
     }
 }

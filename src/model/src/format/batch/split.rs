@@ -2,7 +2,7 @@
 
 use super::Batch;
 use super::builder::{Grouped, encode};
-use crate::domain::{EventTime, Route};
+use crate::domain::{EventTime, RouteKind, RouteTemplates};
 use bytes::Bytes;
 
 impl Batch<'_> {
@@ -10,6 +10,18 @@ impl Batch<'_> {
     /// (share, number of events, batch), ascending by share. IDs in the names of routes are replaced, as in any other format.
     pub fn split_by(
         self,
+        share_of: impl Fn(&str) -> u16,
+        is_taken: impl Fn(&str, EventTime) -> bool,
+    ) -> Vec<(u16, u32, Bytes)> {
+        self.name_and_split(&RouteTemplates::default(), RouteKind::Raw, share_of, is_taken)
+    }
+
+    /// Like [`Batch::split_by`] with templates, for routes of any kind. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn name_and_split(
+        self,
+        templates: &RouteTemplates,
+        kind: RouteKind,
         share_of: impl Fn(&str) -> u16,
         is_taken: impl Fn(&str, EventTime) -> bool,
     ) -> Vec<(u16, u32, Bytes)> {
@@ -23,7 +35,7 @@ impl Batch<'_> {
         groups.sort_by_key(|(share, _, _)| *share);
         let mut events: Vec<Grouped> = Vec::with_capacity(self.events.len());
         let (mut batches, mut details) = (Vec::new(), Vec::with_capacity(self.details.len()));
-        let routes: Vec<String> = self.routes.iter().map(|route| templated(route)).collect();
+        let routes: Vec<String> = self.routes.iter().map(|route| name(templates, kind, route)).collect();
         let routes: Vec<&[u8]> = routes.iter().map(String::as_bytes).collect();
         for groups in groups.chunk_by(|one, other| one.0 == other.0) {
             let mut directory: Vec<(&[u8], u32)> = Vec::with_capacity(groups.len());
@@ -55,9 +67,9 @@ impl Batch<'_> {
 }
 
 /// A blank name stays as it is, because a name must not be empty.
-fn templated(route: &str) -> String {
+fn name(templates: &RouteTemplates, kind: RouteKind, route: &str) -> String {
     let mut name = String::new();
-    Route::write_name("", route, &mut name);
+    templates.write_name(kind, "", route, &mut name);
     if name.is_empty() { route.to_owned() } else { name }
 }
 

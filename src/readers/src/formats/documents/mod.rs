@@ -164,6 +164,10 @@ impl Document {
         choice.optional.retain(|(field, _)| is_given(*field));
         choice.optional.extend(defaults.into_iter().filter(|(field, _)| !is_given(*field)));
         choice.unseen.clear();
+        choice.unseen.push((OptionalField::Sampled, span::WEIGHT_FIELD.to_owned()));
+        if options.route.is_none() {
+            choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
+        }
         let mut objects = Objects::new(&columns, &choice);
         objects.leave_out(left_out.0, left_out.1);
         Ok((objects, choice))

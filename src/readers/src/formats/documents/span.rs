@@ -5,6 +5,7 @@ use crate::formats::objects::{entries, scalar};
 use crate::optional::OptionalField;
 use crate::spans::{Attributes, Kind, server_key};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
+use hourmark_model::domain::{RouteKind, Weight};
 use std::borrow::Cow;
 
 /// The names of the optional fields in a line. The prefix keeps them apart from attributes.
@@ -14,6 +15,12 @@ pub const OPTIONAL_FIELDS: [(OptionalField, &str); 4] = [
     (OptionalField::Status, "span.status"),
     (OptionalField::Error, "span.error"),
 ];
+
+/// The field with the weight of a sampled span. Users pass it as `--weight-field`.
+pub const WEIGHT_FIELD: &str = "tracestate";
+
+/// The field that marks the line of a span whose route is a template.
+pub const TEMPLATE_FIELD: &str = "span.is_template";
 
 /// The names of the main fields in the lines of a format. Users can pass them as options, so they are those of the format.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +45,8 @@ pub struct Span<'a> {
     pub start: Option<i128>,
     pub duration: Option<i128>,
     pub has_error_status: bool,
+    /// The weight that its `tracestate` implies, if it is sampled.
+    pub weight: Option<Weight>,
     pub attributes: Pairs<'a>,
 }
 
@@ -54,7 +63,7 @@ impl Span<'_> {
         if self.has_error_status {
             attributes.set_failed();
         }
-        let request = attributes.request(&self.name);
+        let (request, route_kind) = attributes.request_and_kind(&self.name);
         let number = |number: Option<i128>| number.map_or(String::new(), |number| number.to_string());
         let [route, method, status, error] = OPTIONAL_FIELDS.map(|(_, name)| name);
         let own: [(&str, &str); 8] = [
@@ -67,10 +76,15 @@ impl Span<'_> {
             (status, &number(request.status.map(i128::from))),
             (error, if request.has_failed { "true" } else { "false" }),
         ];
+        let weight = self.weight.map(|weight| weight.get().to_string());
+        let weight = weight.as_deref().map(|weight| (WEIGHT_FIELD, weight));
+        let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
         let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
-        let others = others.filter(|(key, _)| *key != NESTED_FIELD && own.iter().all(|(name, _)| name != key));
+        let others = others.filter(|(key, _)| {
+            ![NESTED_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD].contains(key) && own.iter().all(|(name, _)| name != key)
+        });
         let mut line = Vec::with_capacity(512);
-        put_object(&mut line, own.into_iter().chain(others));
+        put_object(&mut line, own.into_iter().chain(weight).chain(template).chain(others));
         queue.push(line, self.keys(), out);
     }
 

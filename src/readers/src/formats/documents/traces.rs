@@ -3,8 +3,9 @@
 use super::queue::Queue;
 use super::span::{Names, Pairs, Span, fields, text_of};
 use crate::formats::objects::{elements, entries, scalar};
+use crate::sampling;
 use crate::spans::{Kind, UNKNOWN_SERVICE};
-use hourmark_model::domain::APP_ID_BYTES_MAX;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -57,7 +58,7 @@ fn otlp_resource(resource: &str, scope_lists: [&str; 2], queue: &mut Queue, out:
 }
 
 fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
-    let [name, kind, trace, own, parent, start, end, status, attributes] = fields(
+    let [name, kind, trace, own, parent, start, end, status, attributes, trace_state] = fields(
         span,
         [
             "name",
@@ -69,6 +70,7 @@ fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
             "endtimeunixnano",
             "status",
             "attributes",
+            "tracestate",
         ],
     );
     let (kind, parent) = (scalar(kind), scalar(parent));
@@ -77,13 +79,24 @@ fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
         return;
     }
     let start = time(start);
+    let duration = start.zip(time(end)).map(|(start, end)| end - start);
+    let weight = start.zip(duration).and_then(|(start, duration)| {
+        let span_id = u64::from_str_radix(&scalar(own), 16).unwrap_or(0);
+        sampling::weight(
+            &scalar(trace_state),
+            span_id,
+            EventTime(start as u64 / NS_PER_MS),
+            ResponseTime(duration as u64),
+        )
+    });
     let span = Span {
         service,
         name: scalar(name),
         kind,
         ids: [&scalar(trace), &scalar(own), &parent],
         start,
-        duration: start.zip(time(end)).map(|(start, end)| end - start),
+        duration,
+        weight,
         has_error_status: matches!(&*scalar(fields(status, ["code"])[0]), "2" | "STATUS_CODE_ERROR"),
         attributes: otlp_attributes(attributes),
     };
@@ -135,6 +148,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         start: time(start),
         duration: scalar(duration).parse().ok(),
         has_error_status: false,
+        weight: None,
         attributes,
     };
     span.write(ZIPKIN, queue, out);
@@ -192,6 +206,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, String>, queue: &mut Queu
         start: time(start),
         duration: scalar(duration).parse().ok(),
         has_error_status: false,
+        weight: None,
         attributes,
     };
     span.write(JAEGER, queue, out);

@@ -11,6 +11,7 @@ mod settings;
 pub mod sources;
 pub mod starting;
 mod state;
+pub mod templates;
 
 use super::source::{Progress, Source};
 use crate::http::description::Binary;

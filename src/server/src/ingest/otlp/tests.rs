@@ -11,6 +11,7 @@ use hourmark_auth::{Account, Scope};
 use hourmark_ingest::Settings;
 use hourmark_ingest::testing::{FakeLog, Fault, NOON_MS, PARTITIONS, environment};
 use hourmark_metrics::Metrics;
+use hourmark_readers::RoutePattern;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use std::io::Write;
@@ -43,7 +44,8 @@ impl Node {
         }
         let settings = Settings { body_bytes_max: 10_000, ..Settings::default() };
         let intake = Intake::new(&environment, log.clone(), settings, metrics.ingest.clone());
-        Node { routes: assemble([endpoints(intake, exclude, metrics.otlp.clone())]), metrics }
+        let rules = Rules { exclude: exclude.to_vec(), weights: Some(true), ..Rules::default() };
+        Node { routes: assemble([endpoints(intake, rules, metrics.otlp.clone())]), metrics }
     }
 
     async fn post(&self, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Seen {

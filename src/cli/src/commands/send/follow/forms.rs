@@ -84,7 +84,7 @@ impl Forms<'_> {
             }
             self.said = Some(what);
         }
-        Ok(Some(fields.weighted(plan)))
+        Ok(Some(fields.applied_to(plan)?))
     }
 }
 

@@ -1,13 +1,26 @@
 //! Reads the sampling threshold in a span's `tracestate`.
 //!
+//! Ordinary samplers pass the caller's `tracestate` on unchanged, so any caller of a service can choose the threshold. It therefore counts
+//! only if the sender or the operator asks for that.
+//!
 //! Source: "TraceState: Probability Sampling", OpenTelemetry specification.
+
+use hourmark_model::domain::{EventTime, ResponseTime, Weight};
 
 /// A threshold has 56 bits. Trailing zeros may be left out.
 const DIGITS_MAX: usize = 14;
 const RANGE: u64 = 1 << 56;
 
+/// Returns the weight of a span, or `None` if its `tracestate` does not say that it stands for more than one request.
+///
+/// A fraction is rounded by the span's ID instead of its position, so that the weight does not depend on how spans are batched.
+pub fn weight(trace_state: &str, span_id: u64, time: EventTime, response_time: ResponseTime) -> Option<Weight> {
+    let count = adjusted_count(trace_state).filter(|count| *count > 1.0)?;
+    Some(Weight::rounded(count, span_id, time, response_time))
+}
+
 /// Returns how many requests the span stands for, or `None` if it has no valid threshold. For example, `ot=th:c` means 4.
-pub fn adjusted_count(trace_state: &str) -> Option<f64> {
+fn adjusted_count(trace_state: &str) -> Option<f64> {
     let values = trace_state.split(',').find_map(|member| member.trim_ascii().strip_prefix("ot="))?;
     let digits = values.split(';').find_map(|value| value.strip_prefix("th:"))?;
     if digits.len() > DIGITS_MAX || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
