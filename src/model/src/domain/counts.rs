@@ -3,6 +3,8 @@
 //! Nearly all bins of a sketch hold few values, and a node keeps tens of thousands of sketches. The smaller they are, the more of
 //! them folding and merging find in the processor's cache.
 
+use std::ops::SubAssign;
+
 /// Counts by place. They only grow, so a wide list never becomes narrow again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Counts {
@@ -26,11 +28,56 @@ impl Counts {
         }
     }
 
-    /// Returns a list of these counts.
-    pub fn of_all(counts: &[u64]) -> Counts {
-        match counts.iter().fold(0, |bits, count| bits | count) {
-            ..=0xffff => Counts::Narrow(counts.iter().map(|count| *count as u16).collect()),
-            _ => Counts::Wide(counts.to_vec()),
+    /// Returns a list of these counts without the zeros at both ends, and the number of zeros at the front.
+    pub fn trimmed<T: Copy + Into<u64>>(counts: &[T]) -> (usize, Counts) {
+        let is_filled = |count: &T| (*count).into() > 0;
+        let start = counts.iter().position(is_filled).unwrap_or(0);
+        let end = counts.iter().rposition(is_filled).map_or(0, |last| last + 1);
+        let counts = counts[start..end].iter().map(|count| (*count).into());
+        match counts.clone().fold(0, |bits, count| bits | count) {
+            ..=0xffff => (start, Counts::Narrow(counts.map(|count| count as u16).collect())),
+            _ => (start, Counts::Wide(counts.collect())),
+        }
+    }
+
+    /// Subtracts `others`, the first of them from the count at `start`, and returns the rest [trimmed](Counts::trimmed). Returns
+    /// `None` if a count is missing or too small.
+    pub fn without(&self, start: usize, others: &Counts) -> Option<(usize, Counts)> {
+        fn subtract<T>(mut counts: Vec<T>, start: usize, others: &[T]) -> Option<(usize, Counts)>
+        where
+            T: Copy + Ord + SubAssign + Into<u64>,
+        {
+            let own = counts.get_mut(start..start + others.len())?;
+            // Unlike `any`, a fold has no branch for each count.
+            if own.iter().zip(others).fold(false, |lacks, (own, other)| lacks | (own < other)) {
+                return None;
+            }
+            own.iter_mut().zip(others).for_each(|(own, other)| *own -= *other);
+            Some(Counts::trimmed(&counts))
+        }
+        match (self, others) {
+            (Counts::Narrow(own), Counts::Narrow(others)) => subtract(own.clone(), start, others),
+            _ => subtract(self.to_vec(), start, &others.to_vec()),
+        }
+    }
+
+    /// Returns how many are not zero.
+    pub fn filled(&self) -> usize {
+        let (narrow, wide) = self.slices();
+        narrow.iter().filter(|count| **count > 0).count() + wide.iter().filter(|count| **count > 0).count()
+    }
+
+    /// Calls `visit` with each item of [`Counts::nonzero`]. Zeros follow no pattern, so this finds them without a branch for each.
+    #[inline]
+    pub fn for_each_nonzero(&self, mut visit: impl FnMut(usize, u64)) {
+        let Counts::Narrow(counts) = self else { return self.nonzero().for_each(|(place, count)| visit(place, count)) };
+        for (start, group) in (0..).step_by(64).zip(counts.chunks(64)) {
+            let mut filled = group.iter().rev().fold(0, |bits, count| bits << 1 | u64::from(*count > 0));
+            while filled != 0 {
+                let place = filled.trailing_zeros() as usize;
+                visit(start + place, group[place].into());
+                filled &= filled - 1;
+            }
         }
     }
 
@@ -181,6 +228,24 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn subtracting_undoes_adding(
+            own in prop::collection::vec(0u64..3, 20..200),
+            others in prop::collection::vec(number(), 1..4),
+            start in 0usize..16,
+        ) {
+            let mut sum = of(&own);
+            sum.add_all(start, &of(&others));
+            prop_assert_eq!(sum.without(start, &of(&others)), Some(Counts::trimmed(&own)));
+            prop_assert_eq!(of(&own).without(start, &of(&[3])), None);
+            prop_assert_eq!(sum.without(own.len(), &of(&others)), None);
+
+            let mut visited = Vec::new();
+            sum.for_each_nonzero(|place, count| visited.push((place, count)));
+            prop_assert_eq!(visited.len(), sum.filled());
+            prop_assert_eq!(visited, sum.nonzero().collect::<Vec<_>>());
+        }
+
         #[test]
         fn counts_are_sums_and_equal_if_these_are(
             rounds in prop::collection::vec(prop::collection::vec(number(), 1..20), 1..6),

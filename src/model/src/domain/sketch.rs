@@ -138,7 +138,8 @@ impl KeyTable {
     /// The cell of a value above zero, in ns. Never lower for a larger value, although the conversion rounds.
     #[inline]
     fn cell_of(&self, ns: u64) -> usize {
-        (((ns as f64).to_bits() >> self.shift) - self.first_cell) as usize
+        // Response times are far below 2^63, and x86-64 converts only signed numbers in one instruction.
+        (((ns.cast_signed() as f64).to_bits() >> self.shift) - self.first_cell) as usize
     }
 }
 
@@ -186,9 +187,22 @@ impl Sketch {
 
     /// Returns a sketch with these counts from `first_key` on.
     pub(crate) fn of_counts(zeros: u64, first_key: i32, counts: &[u64]) -> Sketch {
-        let Some(start) = counts.iter().position(|count| *count > 0) else { return Sketch::of_zeros(zeros) };
-        let last = counts.iter().rposition(|count| *count > 0).unwrap_or(start);
-        Sketch { zeros, first_key: first_key + start as i32, counts: Counts::of_all(&counts[start..=last]) }
+        Sketch::of_trimmed(zeros, first_key, Counts::trimmed(counts))
+    }
+
+    fn of_trimmed(zeros: u64, untrimmed_key: i32, (start, counts): (usize, Counts)) -> Sketch {
+        Sketch { zeros, first_key: if counts.is_empty() { 0 } else { untrimmed_key + start as i32 }, counts }
+    }
+
+    /// Returns the number of bins that are not empty.
+    pub(crate) fn filled(&self) -> usize {
+        self.counts.filled()
+    }
+
+    /// Calls `visit` with each item of [`Sketch::bins`], and is faster than iterating.
+    #[inline]
+    pub(crate) fn for_each_bin(&self, mut visit: impl FnMut(i32, u64)) {
+        self.counts.for_each_nonzero(|place, count| visit(self.first_key + place as i32, count));
     }
 
     /// Returns the key of the first bin, and the counts of all bins from there to the last.
@@ -198,15 +212,9 @@ impl Sketch {
 
     /// Returns the sketch of the values that are not in `part`; `None` if `part` has values that this sketch lacks.
     pub(crate) fn without(&self, part: &Sketch) -> Option<Sketch> {
-        let (mut counts, removed) = (self.counts.to_vec(), part.counts.to_vec());
-        let start = if removed.is_empty() { 0 } else { usize::try_from(part.first_key - self.first_key).ok()? };
-        let mut lacks = false;
-        for (count, removed) in counts.get_mut(start..start + removed.len())?.iter_mut().zip(removed) {
-            lacks |= *count < removed;
-            *count = count.wrapping_sub(removed);
-        }
-        let zeros = self.zeros.checked_sub(part.zeros).filter(|_| !lacks)?;
-        Some(Sketch::of_counts(zeros, self.first_key, &counts))
+        let start = if part.counts.is_empty() { 0 } else { usize::try_from(part.first_key - self.first_key).ok()? };
+        let rest = self.counts.without(start, &part.counts)?;
+        Some(Sketch::of_trimmed(self.zeros.checked_sub(part.zeros)?, self.first_key, rest))
     }
 
     /// Adds one value.

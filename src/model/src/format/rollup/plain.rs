@@ -62,22 +62,20 @@ pub(super) fn put_sum_and_extremes(out: &mut Vec<u8>, rollup: &Rollup) {
 
 pub(super) fn put_sketch(out: &mut Vec<u8>, sketch: &Sketch) {
     put_varint(out, u128::from(sketch.zeros()));
-    let (first_key, counts) = sketch.counts();
-    // Half of the bins are empty, in no pattern, so they are left out without a branch.
-    let (mut places, mut filled) = (vec![0u16; counts.len()], 0);
-    for (place, count) in (0..).zip(&counts) {
-        places[filled] = place;
-        filled += usize::from(*count > 0);
-    }
+    let filled = sketch.filled();
     put_varint(out, filled as u128);
     out.reserve(3 * filled);
     let mut before = 0;
-    for place in &places[..filled] {
-        let key = i64::from(first_key) + i64::from(*place);
-        put_varint(out, u128::from(zigzag(key - before)));
-        put_varint(out, u128::from(counts[usize::from(*place)]));
+    sketch.for_each_bin(|key, count| {
+        let step = zigzag(i64::from(key - before));
+        if (step | count) < 0x80 {
+            out.extend_from_slice(&[step as u8, count as u8]);
+        } else {
+            put_varint(out, step.into());
+            put_varint(out, count.into());
+        }
         before = key;
-    }
+    });
 }
 
 pub(super) fn take_plain(reader: &mut Reader<'_>, kind: u8, scale: u8) -> Result<Rollup, Error> {
