@@ -132,6 +132,14 @@ impl<'a> BitReader<'a> {
         }
     }
 
+    /// Skips up to `count_max` codes of order 0 that are zero, and returns their number. Each of them is one set bit.
+    #[inline]
+    pub fn skip_zeros(&mut self, count_max: u64) -> u64 {
+        let count = u64::from(self.peek().trailing_ones()).min(count_max);
+        self.position += count as usize;
+        count
+    }
+
     /// Reads what [`BitWriter::sized`] wrote.
     pub fn sized(&mut self) -> u128 {
         let bits = self.take(7) as u32;

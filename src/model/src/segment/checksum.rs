@@ -7,6 +7,7 @@
 use super::cell::CellView;
 use super::chunk::{Chunk, Decoder, WindowSet};
 use super::key::{Bucket, SeriesKey};
+use super::sample::Sample;
 use crate::domain::{ResponseTime, SketchConfig};
 use crate::format::Error;
 use serde::{Deserialize, Serialize};
@@ -34,12 +35,34 @@ pub struct Checksum {
 pub struct Checksummer {
     config: SketchConfig,
     decoder: Decoder,
+    last_tag: TagWeights,
+}
+
+/// The part of a sample's weight that depends on its tag. Nearly all samples have the tag of the one before.
+#[derive(Debug)]
+struct TagWeights {
+    tag: u16,
+    per_ns: u64,
+    per_sample: u64,
+}
+
+impl TagWeights {
+    fn of(sample: Sample) -> TagWeights {
+        let code = sample.outcome_code();
+        let late = if sample.is_late() { factor(code & 3, LATE) } else { 0 };
+        let status = if code >> 2 == 0 { 0 } else { factor(0, STATUS | u64::from(code)) };
+        TagWeights { tag: sample.tag, per_ns: factor(code & 3, VALUE), per_sample: late.wrapping_add(status) }
+    }
 }
 
 impl Checksummer {
     /// Returns one for sketches of this configuration.
     pub fn new(config: &SketchConfig) -> Checksummer {
-        Checksummer { config: config.clone(), decoder: Decoder::default() }
+        Checksummer {
+            config: config.clone(),
+            decoder: Decoder::default(),
+            last_tag: TagWeights::of(Sample { value: 0, tag: 0 }),
+        }
     }
 
     /// Checks an entry from outside completely, and returns its checksum.
@@ -61,7 +84,7 @@ impl Checksummer {
         let app = chunk.counts_in_app().then(|| xxh3_64_with_seed(key.whole_app().0, seed));
         let (mut checksum, config) = (Checksum::default(), &self.config);
         self.decoder.decode(chunk, windows, |window, cell| {
-            let (count, weight) = weigh(cell, config);
+            let (count, weight) = weigh(cell, &mut self.last_tag, config);
             for series in std::iter::once(own).chain(app) {
                 checksum += Checksum { count, hash: weight.wrapping_mul(mix(series ^ window as u64) | 1) };
             }
@@ -97,25 +120,25 @@ pub(super) fn check_place(bucket: Bucket, key: SeriesKey<'_>, chunk: Chunk<'_>) 
 
 /// Returns the number of values, and the weight.
 #[inline]
-fn weigh(cell: CellView<'_>, config: &SketchConfig) -> (u64, u64) {
+fn weigh(cell: CellView<'_>, last_tag: &mut TagWeights, config: &SketchConfig) -> (u64, u64) {
     let mut weight = 0u64;
-    let mut add = |lane: u16, what: u64, times: u64| {
-        weight = weight.wrapping_add((mix(what << 2 | u64::from(lane)) | 1).wrapping_mul(times));
-    };
     let bin = |key: Option<i32>| key.map_or(ZERO, |key| u64::from(key as u16));
     let bin_of = |value: u64| bin(config.bin(ResponseTime(value)));
     let count = match cell {
         CellView::Samples(samples) => {
             for sample in samples {
-                let code = sample.outcome_code();
-                add(code & 3, bin_of(sample.value), 1);
-                add(code & 3, VALUE, sample.value);
-                add(code & 3, LATE, sample.is_late().into());
-                add(0, STATUS | u64::from(code), (code >> 2 != 0).into());
+                if sample.tag != last_tag.tag {
+                    *last_tag = TagWeights::of(*sample);
+                }
+                weight = weight
+                    .wrapping_add(factor(sample.outcome_code() & 3, bin_of(sample.value)))
+                    .wrapping_add(last_tag.per_ns.wrapping_mul(sample.value))
+                    .wrapping_add(last_tag.per_sample);
             }
             samples.len() as u64
         }
         CellView::Summary(summary) => {
+            let mut add = |lane, what, times| weight = weight.wrapping_add(factor(lane, what).wrapping_mul(times));
             for (kind, lane) in (0..).zip(&summary.lanes).filter(|(_, lane)| lane.count > 0) {
                 lane.exact.iter().for_each(|value| add(kind, bin_of(*value), 1));
                 add(kind, ZERO, lane.zeros);
@@ -129,6 +152,12 @@ fn weigh(cell: CellView<'_>, config: &SketchConfig) -> (u64, u64) {
         }
     };
     (count, weight)
+}
+
+/// Returns the weight of one unit of a lane's number.
+#[inline]
+fn factor(lane: u16, what: u64) -> u64 {
+    mix(what << 2 | u64::from(lane)) | 1
 }
 
 /// Multiplies by a constant, and folds the upper half of the product into the lower one, as wyhash does.

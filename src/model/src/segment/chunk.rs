@@ -143,13 +143,17 @@ impl<'a> Chunk<'a> {
         let mut rest = BitReader::new(reader.take(reader.remaining())?);
         let (mut windows, mut sizes, mut samples) = (0, [0; WINDOWS_MAX], 0);
         let cells = sizes.get_mut(..=rest.golomb(0) as usize).ok_or(invalid("number of cells"))?;
-        let mut next = 0;
-        for _ in 0..cells.len() {
-            next += rest.golomb(0) + 1;
+        let (mut next, mut left) = (0, cells.len() as u64);
+        while left > 0 {
+            // Busy series have long runs of adjacent windows.
+            let first = next + rest.golomb(0);
+            let adjacent = 1 + rest.skip_zeros(left - 1);
+            next = first + adjacent;
+            left -= adjacent;
             if next > WINDOWS_MAX as u64 {
                 return Err(invalid("window"));
             }
-            windows |= 1 << (next - 1);
+            windows |= (1 << next) - (1 << first);
         }
         for size in cells {
             *size = u8::try_from(rest.golomb(0) + 1).ok().filter(|size| *size <= SUMMARY).ok_or(invalid("size"))?;

@@ -98,8 +98,10 @@ impl Lane {
         self.make_room(samples.len() as u64, config);
         self.late += if samples[0].is_late() { samples.len() as u64 } else { 0 };
         let values = samples.iter().map(|sample| sample.value);
-        let (min, max) = values.clone().fold((u64::MAX, 0), |(min, max), value| (min.min(value), max.max(value)));
-        self.sum += values.clone().map(u128::from).sum::<u128>();
+        let (min, max, sum) = values
+            .clone()
+            .fold((u64::MAX, 0, 0), |(min, max, sum), value| (min.min(value), max.max(value), sum + u128::from(value)));
+        self.sum += sum;
         self.min = self.min.min(min);
         self.max = self.max.max(max);
         let keys = [min, max].map(|value| config.bin(ResponseTime(value)));
@@ -161,11 +163,11 @@ impl Lane {
     /// Returns whether the numbers agree with each other.
     pub fn is_valid(&self) -> bool {
         let values = match self.has_bins {
-            true => self.bins.iter().fold(self.zeros, |sum, count| sum.saturating_add(*count)),
-            false => self.exact.len().min(EXACT_VALUES_MAX) as u64,
+            true => self.bins.iter().fold(u128::from(self.zeros), |sum, count| sum + u128::from(*count)),
+            false => self.exact.len().min(EXACT_VALUES_MAX) as u128,
         };
         let sums = u128::from(self.min) * u128::from(self.count)..=u128::from(self.max) * u128::from(self.count);
-        values == self.count
+        values == u128::from(self.count)
             && self.late <= self.count
             && self.extrapolated < self.count.max(1)
             && self.max <= ResponseTime::MAX.0
