@@ -167,7 +167,6 @@ async fn scrub(cluster: Cluster, store: Store, pause_min: Duration) {
             if is_copied? {
                 cluster.scrub_log().await;
                 store.end_scrub().await?;
-                tracing::info!("erased data has been scrubbed from the store and the log");
                 history::record(Observation::FilesScrubbed);
             }
             std::io::Result::Ok(())

@@ -257,9 +257,14 @@ impl Store {
         .await
     }
 
-    /// Notes that no other file has these bytes either.
+    /// Notes that no other file has these bytes either. Logs the completion, unless a later erasure needs another scrub.
     pub async fn end_scrub(&self) -> io::Result<()> {
-        self.with_rows(|shared| remains::end_scrub(&*shared.rows)).await
+        // In this order, because a sweep turns a tombstone into remains.
+        let has_erasures = self.partitions().iter().any(PartitionState::has_unswept_erasures);
+        if self.with_rows(|shared| remains::end_scrub(&*shared.rows)).await? && !has_erasures {
+            tracing::info!("erased data has been scrubbed from the store and the log");
+        }
+        Ok(())
     }
 
     /// Removes stores that were moved aside more than a week ago, if anything was ever erased: they may still have it.

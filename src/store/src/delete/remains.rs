@@ -25,11 +25,12 @@ pub fn begin_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     write(rows, batch).map(|()| true)
 }
 
-/// Notes that nothing is left of what was removed before [`begin_scrub`].
-pub fn end_scrub(rows: &dyn RowStore) -> io::Result<()> {
+/// Notes that nothing is left of what was removed before [`begin_scrub`]. Returns whether nothing was removed since.
+pub fn end_scrub(rows: &dyn RowStore) -> io::Result<bool> {
     let mut batch = RowBatch::default();
     batch.remove(SCRUBBING.to_vec());
-    write(rows, batch)
+    write(rows, batch)?;
+    Ok(rows.get(NOTED)?.is_none())
 }
 
 fn write(rows: &dyn RowStore, batch: RowBatch) -> io::Result<()> {

@@ -24,6 +24,11 @@ impl PartitionState {
         inner.summary.erasures.expiry.revision >= revision && inner.tombstones.0.is_empty()
     }
 
+    /// Returns whether an explicit erasure waits for its sweep.
+    pub(crate) fn has_unswept_erasures(&self) -> bool {
+        self.shared.lock().tombstones.0.iter().any(|tombstone| tombstone.is_explicit())
+    }
+
     /// Sweeps all that may be swept now. Returns what explicit erasures have selected among that.
     pub(crate) async fn sweep(&self) -> Result<Vec<Selection>, Error> {
         let mut erased = Vec::new();

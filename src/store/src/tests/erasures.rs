@@ -193,6 +193,25 @@ async fn beside_erased_hours_an_import_is_told_of_those_that_are_kept() {
 }
 
 #[tokio::test]
+async fn a_scrub_is_not_the_last_one_if_an_erasure_came_after_its_start() {
+    let mut world = World::new();
+    world.push_events((0..9).map(|hour| (0, hour, 5)).collect());
+    world.checkpoint(&BTreeSet::new());
+    world.command(&Command::Erase(named("app 0", 1, 2)), Vec::new());
+    world.settle().await;
+    assert!(remains::begin_scrub(&*world.replicas[1].state.shared.rows).unwrap());
+
+    world.command(&Command::Erase(named("app 0", 5, 6)), Vec::new());
+    assert!(world.replicas[1].state.has_unswept_erasures());
+    world.settle().await;
+    let rows = &*world.replicas[1].state.shared.rows;
+    assert!(!remains::end_scrub(rows).unwrap());
+
+    assert!(remains::begin_scrub(rows).unwrap() && remains::end_scrub(rows).unwrap());
+    assert!(!world.replicas[1].state.has_unswept_erasures());
+}
+
+#[tokio::test]
 async fn an_erasure_leads_to_a_scrub_and_expiry_does_not() {
     let mut world = World::new();
     world.push_events((0..9).map(|hour| (0, hour, 5)).collect());
