@@ -142,6 +142,11 @@ impl Query {
         self.inner.limits.workers.run(key, reserved_work).await
     }
 
+    /// Returns the number of cores on which a query may [compute](Query::compute).
+    pub(crate) fn cores(&self) -> usize {
+        self.inner.limits.cores
+    }
+
     /// Returns the timeouts, limits and sketch configuration that queries use.
     pub fn settings(&self) -> &Settings {
         &self.inner.settings

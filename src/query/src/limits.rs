@@ -39,6 +39,8 @@ pub(crate) struct Limits {
     memory_level: Level,
     overload: Overload,
     pub(crate) workers: Arc<Workers>,
+    /// How many workers one query can keep busy.
+    pub(crate) cores: usize,
 }
 
 /// What one request holds.
@@ -71,6 +73,7 @@ impl Limits {
             memory_level: metrics.query_memory_bytes.clone(),
             overload: metrics.overload.clone(),
             workers: Arc::new(Workers::new(tasks, Resource::QueryCpu, &metrics.overload)),
+            cores: tasks.cores().unwrap_or(1),
         }
     }
 

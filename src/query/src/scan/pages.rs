@@ -25,7 +25,7 @@ const PAGE_READS: usize = 4096;
 /// A page of totals is longer by this many reads for each period, because sending and merging a period costs as much as a few reads.
 const PERIOD_READS: usize = 16;
 
-/// Pages of one question that are under way at a time.
+/// Pages of one query that are in flight at a time, and that its base amount of memory holds.
 const PAGES_AT_ONCE: usize = 4;
 
 /// Pages that an export reads at a time.
@@ -88,6 +88,7 @@ impl Query {
         consistency: &Consistency,
     ) -> Result<BoxStream<'static, Result<Page, Error>>, Error> {
         let (query, keep, is_local) = (self.clone(), scan.keep.clone(), matches!(consistency, Consistency::Local(_)));
+        let at_once = self.pages_at_once(&scan.keep);
         let of_parts = stream::iter(self.parts(scan, consistency).await?).map(move |part| {
             let pages =
                 stream::try_unfold((query.clone(), keep.clone(), Some(part)), move |(query, keep, part)| async move {
@@ -97,7 +98,7 @@ impl Query {
                 });
             pages.boxed()
         });
-        Ok(of_parts.flatten_unordered(PAGES_AT_ONCE).boxed())
+        Ok(of_parts.flatten_unordered(at_once).boxed())
     }
 
     /// Like [`Query::pages`], but the series of an app are consecutive, and no page is in flight between two rounds. Such a page would
@@ -135,6 +136,11 @@ impl Query {
         Ok(rounds.boxed())
     }
 
+    /// Totals use every core, because dividing them by time makes their pages smaller.
+    fn pages_at_once(&self, keep: &Reduction) -> usize {
+        if *keep == Reduction::Totals { PAGES_AT_ONCE.max(self.cores()) } else { PAGES_AT_ONCE }
+    }
+
     /// Admits a scan, and divides it by partition. Totals of few partitions are also divided by time, so that they use several cores.
     async fn parts(&self, scan: Scan, consistency: &Consistency) -> Result<Vec<Part>, Error> {
         let routes = self.resolve_routes(&scan, consistency).await?;
@@ -154,8 +160,11 @@ impl Query {
         }
         self.admit(consistency, Instant::now() + self.settings().read_timeout).await?;
         let is_totals = keep == Reduction::Totals;
-        let shares =
-            if is_totals { (PAGES_AT_ONCE / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN) } else { 1 };
+        let shares = if is_totals {
+            (self.pages_at_once(&keep) / parts.len().max(1)).min(periods.0.len() / SHARE_PERIODS_MIN)
+        } else {
+            1
+        };
         let share_periods = periods.0.len().div_ceil(shares.max(1)).max(1);
         let reads_max = PAGE_READS + if is_totals { PERIOD_READS * share_periods } else { 0 };
         let mut divided = Vec::new();
