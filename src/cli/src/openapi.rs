@@ -51,7 +51,7 @@ fn paths(text: &str) -> Result<BTreeSet<String>, String> {
             [] => vec![description.base_path.clone()],
             servers => servers.iter().map(base_path).collect(),
         };
-        found.extend(bases.iter().map(|base| base.trim_end_matches('/').to_owned() + &template(path)));
+        found.extend(bases.iter().map(|base| base.trim_end_matches('/').to_owned() + &with_braces(&template(path))));
     }
     if found.is_empty() {
         return Err("the file has no `paths`; pass an OpenAPI description, bundled into one file".to_owned());
@@ -88,6 +88,18 @@ fn template(path: &str) -> String {
     pieces.map(|piece| translate(piece).unwrap_or_else(|| piece.to_owned())).collect()
 }
 
+/// Translates `:name`, `<name>` and `*`, which generators copy from frameworks into descriptions.
+fn with_braces(path: &str) -> String {
+    let last = path.matches('/').count();
+    let translate = |(place, segment): (usize, &str)| {
+        let Some(name) = segment.strip_prefix([':', '<', '*']) else { return segment.to_owned() };
+        let name = Some(name.trim_end_matches(['>', '*'])).filter(|name| !name.is_empty()).unwrap_or("path");
+        let star = if place == last && segment.starts_with('*') { "*" } else { "" };
+        format!("{{{star}{name}}}")
+    };
+    path.split('/').enumerate().map(translate).collect::<Vec<_>>().join("/")
+}
+
 fn parse(text: &str) -> Result<Description, String> {
     match text.trim_start().starts_with('{') {
         true => serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}")),
@@ -110,6 +122,13 @@ mod tests {
         ] {
             assert_eq!(paths(text), Ok(["/v1/a/{b}".to_owned()].into()), "{text}");
         }
+    }
+
+    #[test]
+    fn parameters_in_the_syntax_of_frameworks_become_valid_templates() {
+        let found = paths("paths: {/a/<b>: {}, '/c/:d/e': {}, '/f/*/**': {}}").unwrap();
+        assert_eq!(Vec::from_iter(&found), ["/a/{b}", "/c/{d}/e", "/f/{path}/{*path}"]);
+        assert!(RouteTemplates::new(found).is_ok());
     }
 
     #[test]
