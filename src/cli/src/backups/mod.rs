@@ -91,7 +91,7 @@ pub fn failure(error: Error) -> Failure {
         Error::Cluster(ClusterError::ExportLost(_)) => Failure::new(
             Exit::Failed,
             format!(
-                "a partition could not be read in several attempts: {message}\nRun `hourmark verify` to check its replicas."
+                "a partition could not be read in several attempts: {message}\nA node rebuilds corrupt data at its next start. Then run `hourmark verify`, and back up again."
             ),
         ),
         Error::Target { source, .. } => Failure::new(Exit::Failed, format!("{message}: {}", with_cause(&source))),
