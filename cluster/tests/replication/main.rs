@@ -394,7 +394,7 @@ fn nothing_acknowledged_is_lost_while_a_cluster_grows_under_load() {
 
 #[test]
 fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
-    let (places, mut nodes) = three_nodes();
+    let (mut places, mut nodes) = three_nodes();
     (0..60).for_each(|number| drop(nodes[0].append(number as u16 % 6, number).unwrap()));
     let fourth = Place::new(&[&places[1]]);
     nodes.push(fourth.start());
@@ -413,6 +413,8 @@ fn a_fourth_node_takes_its_share_and_the_cluster_goes_on_without_the_first() {
     agree(&nodes.iter().collect::<Vec<_>>());
     let total: usize = (0..6).map(|partition| nodes[1].toy(partition).state().numbers.len()).sum();
     assert_eq!(total, 180);
+    // The node may have been killed before it learned of its removal, so it has to ask one that knows.
+    places[0].join = vec![places[1].address.clone()];
     let refused = places[0].start_error();
     assert!(matches!(refused, Error::Left { node, .. } if node == first), "{refused:?}");
 }
