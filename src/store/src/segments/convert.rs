@@ -49,13 +49,13 @@ pub struct OldKey<'a> {
 }
 
 impl<'a> OldKey<'a> {
-    /// Reads the suffix of an old row; `None` if it is invalid.
+    /// Reads the suffix of an old row; `None` if it is invalid, or of another kind of row.
     pub fn split(suffix: &'a [u8]) -> Option<OldKey<'a>> {
         let ([kind, hour @ ..], rest) = suffix.split_first_chunk::<5>()?;
         let (names, window) = rest.split_last_chunk::<4>()?;
         let (hour, window) = (Hour(u32::from_be_bytes(*hour)), u32::from_be_bytes(*window));
         let whole_app = names.strip_suffix(&[0, 0]).map(SeriesKey).filter(|series| *series == series.whole_app());
-        let route = Some(SeriesKey(names)).filter(|series| series.is_route());
+        let route = Some(SeriesKey(names)).filter(|series| series.is_valid() && series.is_route());
         let (bucket, series, window) = match keys::kind(&[*kind])? {
             RowKind::LabelHours if Hour(window).day() == hour => (Bucket::Day(hour), route?, window - hour.0),
             RowKind::Minutes => (Bucket::Minutes(hour), whole_app.or(route)?, window),

@@ -8,6 +8,7 @@ use crate::dedup::Limits;
 use crate::error::Error;
 use crate::rows::keys::{self, RowKind};
 use crate::rows::{Row, RowBatch};
+use crate::segments::convert::OldKey;
 use crate::snapshot::{TYPE_END, TYPE_HEADER, TYPE_ROWS, VERSION};
 use crate::state::recent_row::rollup_hash;
 use crate::state::summary::StateSummary;
@@ -156,4 +157,23 @@ async fn a_snapshot_of_that_version_is_converted_as_it_is_installed() {
     replica.state.install(snapshot.durable, chunks).await.unwrap();
     replica.restart(Crash::PowerCut);
     compare(&mut world, replica).await;
+}
+
+/// A snapshot's receiver tries every row as an old one, and the keys of other rows have numbers with any bytes.
+#[test]
+fn only_the_keys_of_old_rollups_are_read_as_such() {
+    let mut found = Vec::new();
+    for kind in 0..16 {
+        for length in 0..=5 {
+            for number in 0..3_usize.pow(length) {
+                let names: Vec<u8> = (0..length).map(|place| [0, 1, b'a'][number / 3_usize.pow(place) % 3]).collect();
+                if OldKey::split(&[&[kind, 0, 0, 0, 0][..], &names, &[0; 4]].concat()).is_some() {
+                    found.push((kind, String::from_utf8(names).unwrap()));
+                }
+            }
+        }
+    }
+    let (hours, minutes) = (RowKind::LabelHours as u8, RowKind::Minutes as u8);
+    let expected = [(hours, "a\0\x01a\0"), (minutes, "a\0\0\0"), (minutes, "aa\0\0\0"), (minutes, "a\0\x01a\0")];
+    assert_eq!(found, expected.map(|(kind, names)| (kind, names.to_owned())));
 }
