@@ -194,7 +194,7 @@ impl Client {
         if answer.status == 400 && answer.body.to_string().contains("has no minutes") {
             return Ok(Series::empty(hours.end));
         }
-        Ok(self.parse(host, &path, &answer, Series::read)?.unwrap_or_else(|| Series::empty(hours.start)))
+        Ok(self.parse(host, &answer, Series::read)?.unwrap_or_else(|| Series::empty(hours.start)))
     }
 
     async fn numbers<T>(
@@ -204,13 +204,12 @@ impl Client {
         read: fn(&Value) -> Result<T, String>,
     ) -> Result<Option<T>, NoAnswer> {
         let answer = self.get(host, path).await.map_err(|_| NoAnswer::Unanswered)?;
-        self.parse(host, path, &answer, read)
+        self.parse(host, &answer, read)
     }
 
     fn parse<T>(
         &self,
         host: &str,
-        path: &str,
         answer: &Answer,
         read: fn(&Value) -> Result<T, String>,
     ) -> Result<Option<T>, NoAnswer> {
@@ -218,7 +217,7 @@ impl Client {
             200 => read(&answer.body).map(Some).map_err(NoAnswer::Wrong),
             404 => Ok(None),
             503 => Err(NoAnswer::Unavailable),
-            500 if self.is_about_disk(host, path, answer) => Err(NoAnswer::Unanswered),
+            500 if self.is_about_disk(host, answer) => Err(NoAnswer::Unanswered),
             status => Err(NoAnswer::Wrong(format!("{status} {}", answer.body))),
         }
     }
@@ -242,7 +241,7 @@ impl Client {
         loop {
             let last = match self.get(host, path).await {
                 Ok(answer) if answer.status == 200 => return Ok(answer.body),
-                Ok(answer) if answer.status == 500 && !self.is_about_disk(host, path, &answer) => {
+                Ok(answer) if answer.status == 500 && !self.is_about_disk(host, &answer) => {
                     return Err(format!("GET {host}{path} returned 500 {}", answer.body));
                 }
                 Ok(answer) => answer.body.to_string(),
@@ -255,10 +254,9 @@ impl Client {
         }
     }
 
-    /// Whether a disk that has had a fault may have caused the error. Unless a query is local, it reads the disks of leaders.
-    fn is_about_disk(&self, host: &str, path: &str, answer: &Answer) -> bool {
-        let is_local = path.contains("consistency=local");
-        answer.body["code"] == "internal" && self.faulty_disks.borrow().iter().any(|node| node == host || !is_local)
+    /// Whether the answer blames the node's disk, and that disk did have a fault.
+    fn is_about_disk(&self, host: &str, answer: &Answer) -> bool {
+        answer.body["code"] == "internal" && self.faulty_disks.borrow().contains(host)
     }
 
     async fn exchange(

@@ -333,10 +333,6 @@ impl World {
                     Place::Log => drop(self.damaged_logs.insert(node)),
                     Place::Store | Place::Segments => self.watch.borrow_mut().bit_flipped(&node_name(node)),
                 }
-                if matches!(place, Place::Store) {
-                    self.damaged_replicas
-                        .extend((0..self.plan.partitions).map(|partition| (node, u64::from(partition))));
-                }
                 self.shared.faulty_disks.borrow_mut().insert(node_name(node));
                 self.node(node).excused_until = Some(time::now() + Duration::from_millis(down_ms) + EXCUSED_FOR);
                 trace::line(format_args!("flipped bit {bit} of {} on n{node}", path.display()));

@@ -49,9 +49,6 @@ pub struct World {
     copies: BTreeMap<u64, SimulatedDisk>,
     /// Nodes with a flipped bit in their durable log.
     damaged_logs: BTreeSet<u64>,
-    /// Replicas, by node and partition, whose store has a flipped bit. Each may fail to open once, because an earlier list of
-    /// segments can name files that are gone.
-    damaged_replicas: BTreeSet<(u64, u64)>,
     /// Nodes that were removed from the cluster and then started again.
     returned: BTreeSet<u64>,
     /// The cluster's CA.
@@ -82,7 +79,6 @@ impl World {
             gone: BTreeSet::new(),
             copies: BTreeMap::new(),
             damaged_logs: BTreeSet::new(),
-            damaged_replicas: BTreeSet::new(),
             returned: BTreeSet::new(),
             issuer: Issuer::new(plan.began_ms),
         };
@@ -212,7 +208,6 @@ impl World {
         self.gone.clear();
         self.copies.clear();
         self.damaged_logs.clear();
-        self.damaged_replicas.clear();
         self.shared.nodes.set(self.plan.nodes);
         self.shared.lost.take();
         self.shared.leaving.take();
@@ -267,14 +262,9 @@ impl World {
             coverage::reached("old_copy_refused");
             return self.lose(number);
         }
-        let is_blamed = |(node, partition): &(u64, u64)| {
-            *node == number
-                && ended.as_ref().is_err_and(|why| why.contains(&format!("partition {partition} is corrupt")))
-        };
-        let is_damaged = self.damaged_replicas.extract_if(.., is_blamed).count() > 0;
         let node = self.node(number);
         let has_disk_failed = node.hardware.disk.take_failed(EXCUSED_FOR);
-        if !node.take_excuse() && !has_disk_failed && !is_damaged {
+        if !node.take_excuse() && !has_disk_failed {
             self.shared.report(Err(Violation::new("stays-up", format!("{name} exited: {ended:?}"))));
         }
         let down_ms = self.take_down_ms(number);
