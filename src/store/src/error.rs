@@ -6,8 +6,8 @@ use std::io;
 /// Why a read or a write of stored rollups failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A stored row is not what was written. The node stops. After its next start the partition's rows are rebuilt from the log
-    /// or from peers.
+    /// A stored row is not what was written. The node stops if the partition is in use. The partition's rows are then rebuilt
+    /// from the log or from peers.
     #[error("the stored data of partition {partition} is corrupt: {what}")]
     Damaged {
         /// Whose rows.

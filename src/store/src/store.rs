@@ -114,7 +114,7 @@ impl Store {
     }
 
     /// Opens a partition as of its last durable flush. If it is open already, that state is closed first, without writing it
-    /// out.
+    /// out. A damaged partition opens empty, and is rebuilt from the log or from another replica.
     pub async fn open_partition(&self, id: PartitionId) -> Result<PartitionState, Error> {
         let exclusive = self.close_partition(id).await;
         let shared = Arc::clone(&self.shared);
@@ -376,8 +376,23 @@ impl Store {
 impl StoreShared {
     fn open_state(&self, id: PartitionId) -> Result<PartitionState, Error> {
         self.rows.finish_interrupted()?;
-        let (rows, environment) = (Arc::clone(&self.rows), self.environment.clone());
-        PartitionState::open(id, rows, environment, self.sketch.clone(), Limits::default())
+        let open = || {
+            PartitionState::open(
+                id,
+                Arc::clone(&self.rows),
+                self.environment.clone(),
+                self.sketch.clone(),
+                Limits::default(),
+            )
+        };
+        match open() {
+            // Nothing has used the damaged state, so the node need not stop to rebuild it.
+            Err(error @ Error::Damaged { .. }) => {
+                tracing::error!(%error, "cannot open a partition");
+                open()
+            }
+            opened => opened,
+        }
     }
 }
 

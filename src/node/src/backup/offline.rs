@@ -213,11 +213,7 @@ impl Disk {
         let store = Store::open(&self.environment, engine, sketch, Policy::default(), metrics).await?;
         for (number, best) in (0..u16::MAX).zip(replicas) {
             let partition = PartitionId(number);
-            let state = match store.open_partition(partition).await {
-                // Now that the rows are marked as damaged, the partition opens empty. Its log may still have everything.
-                Err(hourmark_store::Error::Damaged { .. }) => store.open_partition(partition).await?,
-                opened => opened?,
-            };
+            let state = store.open_partition(partition).await?;
             let Some(log) = node.replica_log(partition, state.durable().position) else { continue };
             if best.as_ref().is_none_or(|best| best.log.last() < log.last()) {
                 *best =

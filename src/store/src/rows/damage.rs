@@ -1,8 +1,8 @@
 //! Markers in the data directory which say that stored rows are damaged.
 //!
-//! A node that finds damage leaves a marker and stops. At its next start the partition is rebuilt in a new generation, from the
-//! log or from another replica, and its old rows stay until something of the new ones is durable. If the engine's own files are
-//! damaged, the whole store is moved aside.
+//! A node that finds damage leaves a marker, and stops if the partition is in use. When the partition is opened next, it is rebuilt
+//! in a new generation, from the log or from another replica, and its old rows stay until something of the new ones is durable. If
+//! the engine's own files are damaged, the whole store is moved aside.
 
 use super::keys::Generation;
 use crate::error::Error;
@@ -54,13 +54,18 @@ impl Damage {
 
     /// Leaves the marker for the next start and stops the node.
     pub fn stop(&self, reason: &str) {
+        self.mark();
+        self.environment.tasks.fail(reason.to_owned());
+    }
+
+    /// Leaves the marker.
+    pub fn mark(&self) {
         let disk = &self.environment.disk;
-        // The marker may exist already. If it cannot be written, the next process finds the damage again.
+        // The marker may exist already. If it cannot be written, the damage is found again.
         let _ = disk
             .create(self.marker.as_ref(), Access::Cached)
             .and_then(|file| file.sync())
             .and_then(|()| disk.sync_directory("".as_ref()));
-        self.environment.tasks.fail(reason.to_owned());
     }
 }
 

@@ -203,6 +203,8 @@ pub struct Gauges {
 
 impl PartitionState {
     /// Opens the state as of the last durable flush, or an empty one if the rows were found damaged before. Blocks.
+    ///
+    /// After [`Error::Damaged`] the rows are marked, so the next call opens an empty state.
     pub(crate) fn open(
         id: PartitionId,
         rows: Arc<dyn RowStore>,
@@ -227,9 +229,14 @@ impl PartitionState {
         } else {
             load::partition(id, &*rows, limits)
         };
-        let mut loaded = loaded.inspect_err(|error| damage.report(error))?;
+        let mark = |error: &Error| {
+            if matches!(error, Error::Damaged { .. }) {
+                damage.mark();
+            }
+        };
+        let mut loaded = loaded.inspect_err(mark)?;
         let segments = load::segments(id, &*rows, &environment, &mut loaded, &sketch);
-        let (files, segments) = segments.inspect_err(|error| damage.report(error))?;
+        let (files, segments) = segments.inspect_err(mark)?;
         let durable = loaded.summary.durable();
         let (consumed, durable_position) = (loaded.summary.reached(), durable.position);
         // All that the rows say of their age.

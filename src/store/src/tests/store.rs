@@ -226,6 +226,28 @@ async fn a_partition_whose_rows_are_being_replaced_holds_up_no_other() {
 }
 
 #[tokio::test]
+async fn partitions_that_cannot_be_opened_are_rebuilt_without_a_restart() {
+    let disk = MemoryDisk::default();
+    let (store, _) = open(&disk, Policy::default()).await;
+    for id in [1, 2] {
+        let replica = replica_of(&store, &disk, id).await;
+        count_one(&mut Log::default(), &replica);
+        store.flush().await.unwrap();
+        let mut damage = RowBatch::default();
+        damage.remove(keys::key(PartitionId(id), 1, &keys::state()));
+        replica.state.shared.rows.apply(damage).unwrap();
+        replica.state.shared.rows.flush().unwrap();
+    }
+    drop(store);
+
+    let (store, metrics) = open(&disk, Policy::default()).await;
+    for id in [1, 2] {
+        assert_eq!(store.open_partition(PartitionId(id)).await.unwrap().durable().position, None);
+    }
+    assert_eq!(metrics.store.rebuilds.get(), 2);
+}
+
+#[tokio::test]
 async fn a_damaged_store_is_moved_aside_at_the_next_start() {
     let disk = MemoryDisk::default();
     let (store, _) = open(&disk, Policy::default()).await;
