@@ -32,7 +32,11 @@ impl LedPartitions {
         let answer = match Request::decode(request) {
             Ok(request) => {
                 let deadline = Instant::now() + Duration::from_millis(request.timeout_ms).min(TIMEOUT_MAX);
-                self.dispatch(partition, request.question, deadline).await
+                self.dispatch(partition, request.question, deadline).await.map_err(|error| match error {
+                    // A retry can succeed: a read error may pass, and a leader with damaged data stops and is replaced.
+                    ReadError::Failed(_) => ReadError::Unavailable(error.to_string()),
+                    other => other,
+                })
             }
             Err(unreadable) => Err(ReadError::Failed(unreadable.to_string())),
         };
