@@ -143,7 +143,7 @@ impl Query {
     }
 
     /// Returns the number of cores on which a query may [compute](Query::compute).
-    pub(crate) fn cores(&self) -> usize {
+    pub fn cores(&self) -> usize {
         self.inner.limits.cores
     }
 

@@ -4,6 +4,7 @@ use super::AsOf;
 use crate::request::measures::{Comparison, Measured};
 use crate::request::time_range::{Cut, Times};
 use serde::Serialize;
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// The top apps or routes of a ranking, and the total of all selected apps.
@@ -103,14 +104,15 @@ pub struct TopRoute {
 }
 
 /// A time series of one app, or of several apps merged.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, ToSchema)]
 #[schema(as = SeriesAnswer)]
 pub struct SeriesResponse {
     /// The time range that the result covers, in UTC.
     #[serde(flatten)]
     pub times: Times,
     /// One point for each step that has events, oldest first.
-    pub points: Vec<Point>,
+    #[schema(value_type = Vec<Point>)]
+    pub points: Vec<Box<RawValue>>,
     /// Whether an app had too many routes, so that some events count in the route `(other)` instead of their own.
     /// Present if the query has `route`.
     #[serde(skip_serializing_if = "Option::is_none")]

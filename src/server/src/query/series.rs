@@ -9,8 +9,9 @@ use crate::access::Caller;
 use crate::http::{Problem, read_parameters};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use hourmark_model::domain::Resolution;
-use hourmark_model::format::AppFilter;
+use futures::future::join_all;
+use hourmark_model::domain::{Resolution, Rollup};
+use hourmark_model::format::{AppFilter, Spans};
 use hourmark_query::Query;
 use hourmark_query::cache::responses::SerializedResponse;
 use hourmark_query::error::InvalidParameter;
@@ -22,11 +23,15 @@ use hourmark_query::response::overview::{Point, SeriesResponse};
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_query::scan::{Scan, filters};
 use serde::Deserialize;
+use serde_json::value::{RawValue, to_raw_value};
 use std::time::Duration;
 use utoipa::IntoParams;
 
 /// Enough for a day in minutes. A histogram takes about 2 kB, and at most 15 kB.
 const HISTOGRAMS_MAX: usize = 1500;
+
+/// Fewer points are written faster than another thread starts to work.
+const SHARE_POINTS_MIN: usize = 128;
 
 /// The parameters of a series.
 #[derive(Debug, Default, Clone, Deserialize, IntoParams)]
@@ -98,16 +103,36 @@ pub async fn series(Limited(query): Limited, caller: Caller, uri: Uri, headers: 
         let ((found, as_of), periods, times, cut) =
             query.in_steps(&range, step, ask).await.map_err(|error| to_problem(&error))?;
         let overflowed = filter.route.is_some().then_some(found.has_overflow);
-        let write = move || {
-            let points = found.totals.iter().filter_map(|(place, rollup)| {
-                Some(Point { times: Times::from(periods.0.get(*place)?), measured: measures.of(rollup) })
-            });
-            SerializedResponse::of(&SeriesResponse { times, points: points.collect(), overflowed, cut, as_of: None })
-        };
+        let points = write_points(&query, found.totals, &periods, &measures).await;
+        let write = move || SerializedResponse::of(&SeriesResponse { times, points, overflowed, cut, as_of: None });
         let as_of = matches!(consistency, Consistency::Local(_)).then_some(as_of);
         exchange.respond(query.compute(write).await, Shape::Series, as_of.as_ref()).await
     };
     exchange.finish(response.await)
+}
+
+/// Returns the JSON of each point. For one app, this takes as long as the scan, so it is divided among the cores too.
+async fn write_points(
+    query: &Query,
+    totals: Vec<(usize, Rollup)>,
+    periods: &Spans,
+    measures: &Measures,
+) -> Vec<Box<RawValue>> {
+    let share_points = totals.len().div_ceil(query.cores()).max(SHARE_POINTS_MIN);
+    let share_count = totals.len().div_ceil(share_points);
+    let mut steps = totals.into_iter().filter_map(|(place, rollup)| Some((periods.0.get(place)?.clone(), rollup)));
+    let mut shares = Vec::new();
+    for _ in 0..share_count {
+        let share: Vec<_> = steps.by_ref().take(share_points).collect();
+        let measures = measures.clone();
+        shares.push(query.compute(move || {
+            let points = share
+                .iter()
+                .map(|(period, rollup)| Point { times: Times::from(period), measured: measures.of(rollup) });
+            points.map(|point| to_raw_value(&point).expect("strings and numbers always serialize")).collect::<Vec<_>>()
+        }));
+    }
+    join_all(shares).await.into_iter().flatten().collect()
 }
 
 /// Reads `step`, which the cluster's settings must support.
