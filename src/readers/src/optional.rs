@@ -125,7 +125,7 @@ impl<'a> Optional<'a> {
     }
 
     /// Sets a field to a string.
-    #[inline]
+    #[inline(always)]
     pub fn set_text(&mut self, field: OptionalField, value: Cow<'a, str>) {
         match field {
             OptionalField::Route => self.route = value,
@@ -181,7 +181,7 @@ impl<'a> Optional<'a> {
     }
 
     /// Sets a field to a number, given as its text.
-    #[inline]
+    #[inline(always)]
     pub fn set_number(&mut self, field: OptionalField, value: &[u8]) {
         let is_whole = |number: &f64| *number >= 0.0 && number.fract() == 0.0;
         match field {

@@ -128,12 +128,17 @@ fn time<'a>(text: &'a [u8], minute: &mut timestamp::Minute) -> Option<(u64, &'a 
 }
 
 /// Reads the value of an optional field that is not set yet, if it is a plain string, number or word. Returns the text after it.
-#[inline]
+#[inline(always)]
 pub(super) fn optional_value<'a>(
     field: OptionalField,
     text: &'a [u8],
     optional: &mut Optional<'a>,
 ) -> Option<&'a [u8]> {
+    // Nearly every status has three digits, and needs none of the checks for other numbers.
+    if let (OptionalField::Status, [b'1'..=b'9', b'0'..=b'9', b'0'..=b'9', b',' | b'}', ..]) = (field, text) {
+        optional.set_number(OptionalField::Status, &text[..3]);
+        return Some(&text[3..]);
+    }
     match text.first()? {
         b'"' => {
             let (bytes, rest) = string(text)?;
