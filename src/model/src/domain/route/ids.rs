@@ -57,10 +57,16 @@ pub fn find(segment: &str) -> Option<Range<usize>> {
     match segment.bytes().fold(0, |classes, byte| classes | CLASSES[usize::from(byte)]) {
         DIGIT => Some(0..segment.len()),
         LOWER if segment.len() < LETTERS_BYTES_MIN => None,
+        LOWER if segment.len() <= NAME_BYTES_MAX => has_random_word(segment).then_some(0..segment.len()),
         WORD if segment.len() < MIXED_BYTES_MIN => None,
-        LOWER_AND_DIGIT if segment.len() <= NUMBER_DIGITS_MIN => None,
+        LOWER_AND_DIGIT if segment.len() <= NUMBER_DIGITS_MIN && segment.as_bytes()[0].is_ascii_lowercase() => None,
         _ => find_by_rules(segment),
     }
+}
+
+/// The only rule that can apply to lower-case words, such as `notification-settings`.
+fn has_random_word(segment: &str) -> bool {
+    segment.as_bytes().split(|byte| !byte.is_ascii_lowercase()).any(is_random)
 }
 
 fn find_by_rules(segment: &str) -> Option<Range<usize>> {
@@ -201,4 +207,21 @@ fn is_key(text: &[u8]) -> bool {
 
 fn is_any(text: &[u8], words: &[&str]) -> bool {
     words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shortcuts_agree_with_the_rules() {
+        let parts = ["", "-", "_", "7", "v2", "Id", "deadbeefcafe", "notification", "qzxkvbjwpfmgxqzt"];
+        for first in parts {
+            for second in parts {
+                for segment in parts.map(|third| [first, second, third].concat()) {
+                    assert_eq!(find(&segment), find_by_rules(&segment), "{segment}");
+                }
+            }
+        }
+    }
 }

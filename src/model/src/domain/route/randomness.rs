@@ -69,7 +69,9 @@ const CODE_BYTES: Range<usize> = 6..LETTERS_BYTES_MIN;
 /// How much cheaper a text must be as a random string. Merging two endpoints is worse than missing a short token.
 const MARGIN_BITS: i32 = 14;
 const LETTERS_MARGIN_BITS: i32 = 24;
-const CODE_MARGIN_BITS: i32 = 8;
+/// With less, words such as `WEEKLY` would be codes.
+const CODE_MARGIN_BITS: i32 = 6;
+const CAPITALS_MARGIN_BITS: i32 = 10;
 
 /// Returns whether the letters and digits of a text look random. Other bytes only separate words.
 pub fn is_random(text: &[u8]) -> bool {
@@ -93,7 +95,7 @@ pub fn is_random(text: &[u8]) -> bool {
 
 /// Returns whether a text is a code of capitals and digits, such as a booking reference. Few names are written so, and those are words.
 pub fn is_random_code(text: &[u8]) -> bool {
-    let margin = if text.iter().any(u8::is_ascii_digit) { CODE_MARGIN_BITS } else { MARGIN_BITS };
+    let margin = if text.iter().any(u8::is_ascii_digit) { CODE_MARGIN_BITS } else { CAPITALS_MARGIN_BITS };
     CODE_BYTES.contains(&text.len())
         && text.iter().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
         && name_bits(text) >= 5 * text.len() as i32 + margin

@@ -75,6 +75,7 @@ impl<'a> Url<'a> {
         for segment in self.segments() {
             name.push('/');
             match ids::find(segment) {
+                Some(id) if id.len() == segment.len() => name.push_str(ID),
                 Some(id) => name.extend([&segment[..id.start], ID, &segment[id.end..]]),
                 None => name.push_str(segment),
             }
@@ -100,17 +101,20 @@ impl<'a> Url<'a> {
     #[inline]
     pub(super) fn segments(&self) -> impl Iterator<Item = &'a str> + Clone {
         let mut rest = self.path;
-        std::iter::from_fn(move || {
-            let text = rest.get(1..)?;
-            let (segment, after) =
-                text.split_at(text.bytes().position(|byte| byte == b'/' || byte == b';').unwrap_or(text.len()));
-            if !after.starts_with(';') {
-                rest = after;
-                return Some(segment);
-            }
-            rest = &after[after.find('/').unwrap_or(after.len())..];
-            Some(segment.trim_ascii_end())
-        })
+        std::iter::from_fn(
+            #[inline(always)]
+            move || {
+                let text = rest.get(1..)?;
+                let (segment, after) =
+                    text.split_at(text.bytes().position(|byte| byte == b'/' || byte == b';').unwrap_or(text.len()));
+                if !after.starts_with(';') {
+                    rest = after;
+                    return Some(segment);
+                }
+                rest = &after[after.find('/').unwrap_or(after.len())..];
+                Some(segment.trim_ascii_end())
+            },
+        )
     }
 
     fn push_head(&self, name: &mut String) {
