@@ -291,3 +291,36 @@ fn the_name_of_an_erased_app_leaves_the_metrics_of_every_node() {
         assert_eq!(rejections(node, "other"), Some(1.0));
     }
 }
+
+#[test]
+fn an_erased_route_leaves_every_file_but_its_events_still_count() {
+    let mut cluster = single(&["--write-out-interval", "1s"]);
+    let directory = cluster.directory.path();
+    let node = &mut cluster.nodes[0];
+    let is_named = || Command::new("grep").args(["-rqsF", "swordfish"]).arg(directory).status().unwrap().success();
+    let routes = |node: &Node| {
+        let top = node.query("/v1/top?app_id=shop&from=2026-03-01&to=2026-03-02&group_by=route&by=name");
+        json!(top["routes"].as_array().unwrap().iter().map(|row| [&row["route"], &row["count"]]).collect::<Vec<_>>())
+    };
+    node.wait_for_breakdowns();
+    let lines = [(T, "/swordfish"), ("2026-03-01T11:00:00Z", "/swordfish"), (T, "/cart")];
+    node.post_surely(
+        "p",
+        1,
+        &lines.map(|(time, route)| event("shop", time, &format!("1,\"route\":\"{route}\""))).concat(),
+    );
+    let before = node.query("/v1/apps/shop/summary");
+    assert!(is_named());
+
+    let refused = ["--route /sword --yes", "--route (other) --yes", "--route= --yes", "--route /swordfish"];
+    assert_eq!(refused.map(|flags| run(node, &format!("erase shop {flags}")).0), [3, 2, 2, 2]);
+    assert_eq!(delete(node, "/v1/apps/shop?route=", "k").status, 400);
+    assert_eq!(delete(node, "/v1/apps/shop?route=/swordfish&to=2026-03-01T11", "k").body["events"], 1);
+    assert_eq!(routes(node), json!([["(other)", 1], ["/cart", 1], ["/swordfish", 1]]));
+    assert_eq!(run(node, "erase --all --route /swordfish --yes").0, 0);
+    node.signal("KILL");
+    node.start();
+    eventually("no file has it", || (!is_named()).then_some(()));
+    assert_eq!(routes(node), json!([["(other)", 2], ["/cart", 1]]));
+    assert_eq!((node.query("/v1/apps/shop/summary"), run(node, "verify").0), (before, 0));
+}

@@ -27,17 +27,17 @@ pub struct Confirmation {
 
 impl Confirmation {
     /// Fails unless the user agrees that this goes.
-    pub fn prompt(&self, found: &EraseResponse) -> Outcome {
+    pub fn prompt(&self, what: &str) -> Outcome {
         if self.yes {
             return Ok(());
         }
         if !io::stdin().is_terminal() {
             return Err(Failure::new(
                 Exit::Usage,
-                format!("this would permanently erase {}; add --yes to confirm", amount(found)),
+                format!("this would permanently erase {what}; add --yes to confirm"),
             ));
         }
-        ask(&format!("Permanently erase {}?", amount(found)))
+        ask(&format!("Permanently erase {what}?"))
     }
 }
 
@@ -53,8 +53,8 @@ pub fn ask(question: &str) -> Outcome {
 }
 
 /// Says what went, or would.
-pub async fn tell_outcome(client: &Client, answer: &EraseResponse) {
-    tell(format_args!("{} {}", if answer.dry_run { "would erase" } else { "erased" }, amount(answer)));
+pub async fn tell_outcome(client: &Client, answer: &EraseResponse, what: &str) {
+    tell(format_args!("{} {what}", if answer.dry_run { "would erase" } else { "erased" }));
     tell_pending(client, answer).await;
 }
 
@@ -80,7 +80,8 @@ async fn tell_of_nodes(client: &Client, nodes: &[u64], what: &str) {
     }
 }
 
-fn amount(answer: &EraseResponse) -> String {
+/// Returns how many events, hours and apps an erasure covers, in words.
+pub fn amount(answer: &EraseResponse) -> String {
     let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     format!(
         "{} in {} of {}",

@@ -8,12 +8,12 @@ use cluster::environment::Environment;
 use cluster::{AppendError, Cluster, NodeId, Offset, PartitionId, Target};
 use futures::future::{join, join_all};
 use hourmark_model::domain::{
-    Coverage, DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, SLOTS,
-    Selection, Sequence, TimeLimits, Window,
+    Coverage, DedupResult, DedupResults, EventTime, Expiry, Identity, MinuteRetention, ProducerId, Retention, Route,
+    SLOTS, Selection, Sequence, TimeLimits, Window,
 };
 use hourmark_model::format::{
-    Command, CommandEntry, Entry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_SCANS, RESTORING_MESSAGE,
-    RESTORING_RESPONSE,
+    Command, CommandEntry, Envelope, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_ROUTE_ERASURES, LEVEL_SCANS,
+    RESTORING_MESSAGE, RESTORING_RESPONSE, encode_command,
 };
 use hourmark_query::Conditions as _;
 use hourmark_server::admin::{CommandError, Eraser, MinuteChange, Outcome};
@@ -55,16 +55,17 @@ impl Commands {
         Commands { cluster: cluster.clone(), environment: environment.clone(), settings, edge, sequences }
     }
 
-    /// Has one partition carry a command out. The feature level must allow it.
+    /// Has one partition carry a command out, for one route or for whole apps. The feature level must allow it.
     pub async fn give_to(
         &self,
         partition: PartitionId,
         command: Command,
+        route: Option<&Route>,
         identity: Option<Identity>,
     ) -> Result<Outcome, CommandError> {
         let erases = matches!(command, Command::Erase(_));
         let is_expiry = matches!(command.selection(), Selection::Expired(_));
-        let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, identity).await? else {
+        let Some((offset, is_repeat)) = self.append_unless_restored(partition, command, route, identity).await? else {
             return Ok(Outcome { is_repeat: true, ..Outcome::default() });
         };
         let (question, deadline) = (OutcomeRequest { offset, is_durable: false }, Instant::now() + OUTCOME_TIMEOUT);
@@ -85,18 +86,46 @@ impl Commands {
         Ok(outcome)
     }
 
+    async fn give_to_all(
+        &self,
+        command: Command,
+        route: Option<&Route>,
+        key: Option<ProducerId>,
+    ) -> Result<Outcome, CommandError> {
+        let identity = key.map(|key| identity(key, &command, route));
+        let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
+            let part = match command {
+                Command::Count(_) => Command::Count(selection),
+                Command::Erase(_) => Command::Erase(selection),
+            };
+            self.give_to(partition, part, route, identity.clone())
+        });
+        let (outcomes, behind) = join(join_all(parts), self.pending_for_settings(&command)).await;
+        let mut all = Outcome::default();
+        all.pending_nodes.extend(behind);
+        for outcome in outcomes {
+            let outcome = outcome?;
+            all.erased += outcome.erased;
+            all.is_repeat |= outcome.is_repeat;
+            outcome.token.offsets().for_each(|(partition, offset)| all.token.add(partition, offset));
+            all.pending_nodes.extend(outcome.pending_nodes);
+        }
+        Ok(all)
+    }
+
     /// Like [`Commands::append`], but `None` if the backup that this cluster was restored from has the command's whole effect.
     async fn append_unless_restored(
         &self,
         partition: PartitionId,
         mut command: Command,
+        route: Option<&Route>,
         mut identity: Option<Identity>,
     ) -> Result<Option<(Offset, bool)>, CommandError> {
         let owners = self.cluster.slots();
         let mut slots: BTreeSet<u16> = (0..SLOTS).filter(|slot| owners[usize::from(*slot)] == partition).collect();
         // Each restore since the first attempt can add one round.
         loop {
-            let (offset, is_repeat) = self.append(partition, command.clone(), identity.clone()).await?;
+            let (offset, is_repeat) = self.append(partition, command.clone(), route, identity.clone()).await?;
             let Some(coverage) = Coverage::from_offset(offset.0) else { return Ok(Some((offset, is_repeat))) };
             // In doubt the command runs again, because data that was meant to be erased must not stay.
             slots.retain(|slot| coverage.covers(*slot) != Some(true));
@@ -111,6 +140,7 @@ impl Commands {
         &self,
         partition: PartitionId,
         command: Command,
+        route: Option<&Route>,
         identity: Option<Identity>,
     ) -> Result<(Offset, bool), CommandError> {
         let envelope = Envelope {
@@ -119,7 +149,7 @@ impl Commands {
             stamp_ms: self.environment.clock.stamp_ms(),
             identities: vec![identity],
         };
-        let entry = Entry::Command(CommandEntry { envelope, command }).encode();
+        let entry = encode_command(&CommandEntry { envelope, command }, route);
         let appended =
             self.cluster.append(partition, entry, Instant::now() + APPEND_TIMEOUT).await.map_err(not_appended)?;
         if appended.answer == RESTORING_RESPONSE {
@@ -172,25 +202,17 @@ impl Commands {
 impl Eraser for Commands {
     async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError> {
         feature_level::check(&self.cluster, LEVEL_COMMANDS)?;
-        let identity = key.map(|key| identity(key, &command));
-        let parts = self.split(command.selection()).into_iter().map(|(partition, selection)| {
-            let part = match command {
-                Command::Count(_) => Command::Count(selection),
-                Command::Erase(_) => Command::Erase(selection),
-            };
-            self.give_to(partition, part, identity.clone())
-        });
-        let (outcomes, behind) = join(join_all(parts), self.pending_for_settings(&command)).await;
-        let mut all = Outcome::default();
-        all.pending_nodes.extend(behind);
-        for outcome in outcomes {
-            let outcome = outcome?;
-            all.erased += outcome.erased;
-            all.is_repeat |= outcome.is_repeat;
-            outcome.token.offsets().for_each(|(partition, offset)| all.token.add(partition, offset));
-            all.pending_nodes.extend(outcome.pending_nodes);
-        }
-        Ok(all)
+        self.give_to_all(command, None, key).await
+    }
+
+    async fn give_for_route(
+        &self,
+        command: Command,
+        route: Route,
+        key: Option<ProducerId>,
+    ) -> Result<Outcome, CommandError> {
+        feature_level::check(&self.cluster, LEVEL_ROUTE_ERASURES)?;
+        self.give_to_all(command, Some(&route), key).await
     }
 
     fn expiry(&self) -> Expiry {
@@ -256,10 +278,11 @@ impl Eraser for Commands {
 }
 
 /// What partitions recognise a repeated request by. Another request with the same key is a new one: only some partitions could refuse it.
-fn identity(producer: ProducerId, command: &Command) -> Identity {
+fn identity(producer: ProducerId, command: &Command, route: Option<&Route>) -> Identity {
     let request = match command.selection() {
         // A repeat may come in another hour.
         Selection::Expired(expiry) => postcard::to_allocvec(&(matches!(command, Command::Count(_)), &expiry.retention)),
+        _ if route.is_some() => postcard::to_allocvec(&(command, route)),
         _ => postcard::to_allocvec(command),
     };
     let body_hash = xxh3_64(&request.expect("memory is there"));

@@ -79,7 +79,7 @@ impl ErasureTasks {
                     continue;
                 }
                 // Every command is followed by a checkpoint. This one selects nothing.
-                match self.commands.give_to(id, Command::Count(Selection::Named(BTreeMap::new())), None).await {
+                match self.commands.give_to(id, Command::Count(Selection::Named(BTreeMap::new())), None, None).await {
                     Ok(_) => _ = applied.insert(id, (now, limits)),
                     Err(error) => tracing::debug!(%error, "cannot expire minutes at the moment"),
                 }
@@ -99,7 +99,7 @@ impl ErasureTasks {
                 self.store.find(*id).is_some_and(|state| !state.has_commands() && expiry.is_due_after(&state.expiry()))
             };
             let command = Command::Erase(Selection::Expired(Expiry::clone(&expiry)));
-            let given = led.into_keys().filter(is_due).map(|id| self.commands.give_to(id, command.clone(), None));
+            let given = led.into_keys().filter(is_due).map(|id| self.commands.give_to(id, command.clone(), None, None));
             for error in join_all(given).await.into_iter().filter_map(Result::err) {
                 tracing::debug!(%error, "cannot apply the retention period at the moment");
             }

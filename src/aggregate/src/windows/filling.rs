@@ -121,7 +121,8 @@ impl Filling {
         if RestoreStep::is_entry(&payload) {
             return self.pass_restore_step(offset, &payload, arguments);
         }
-        let read = match EntryBody::decode(&payload) {
+        // Reads wait for the erasure of a route as they do for that of its app.
+        let read = match format::decode_with_route(&payload).map(|(body, _)| body) {
             Ok(EntryBody::Events(events)) => Ok(Some(events)),
             Ok(EntryBody::Checkpoint(body)) => check(&body, arguments.partition.consumed().through).map(|()| None),
             Ok(EntryBody::Command(entry)) => {

@@ -1,6 +1,6 @@
 //! `hourmark settings`: shows and changes how long hours and minutes are kept, and whether hours have quarters.
 
-use crate::confirm::{Confirmation, ask, new_key, tell_outcome, tell_pending_settings};
+use crate::confirm::{Confirmation, amount, ask, new_key, tell_outcome, tell_pending_settings};
 use crate::connection::Connection;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
@@ -91,7 +91,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if !confirmation.yes && !confirmation.dry_run {
         let preview = put(true).await?;
         if preview.expired.events > 0 {
-            confirmation.prompt(&preview.expired)?;
+            confirmation.prompt(&amount(&preview.expired))?;
         }
         if keeps_fewer_minutes(&preview.settings, &current) {
             prompt_for_minutes()?;
@@ -101,7 +101,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if confirmation.dry_run && keeps_fewer_minutes(&change.settings, &current) {
         tell(format_args!("would {MINUTES_DELETED}"));
     } else if change.expired.events > 0 || confirmation.dry_run {
-        tell_outcome(&client, &change.expired).await;
+        tell_outcome(&client, &change.expired, &amount(&change.expired)).await;
     } else {
         tell_pending_settings(&client, &change.expired.pending_nodes).await;
     }

@@ -1,14 +1,18 @@
 //! A command in a partition's log, in the envelope that makes a repeated append harmless.
 //!
 //! A sealed layout (version 1, CRC32C) of a [`CommandEntry`] in postcard. It needs feature level [`super::LEVEL_COMMANDS`].
+//!
+//! Version 2 adds a [`Route`], and needs [`super::LEVEL_ROUTE_ERASURES`]. The command then applies only to that route: an erasure moves
+//! its events to [`Route::OTHER`].
 
 use super::codec::{self, Error};
-use crate::domain::{Expiry, Identity, Selection};
+use crate::domain::{Expiry, Identity, Route, Selection};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "command";
 const VERSION: u8 = 1;
+const VERSION_WITH_ROUTE: u8 = 2;
 
 /// A command and who gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,13 +63,25 @@ impl Command {
 }
 
 impl CommandEntry {
-    pub(super) fn encode(&self) -> Bytes {
-        codec::seal_value(VERSION, self)
+    pub(super) fn encode(&self, route: Option<&Route>) -> Bytes {
+        match route {
+            Some(route) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)),
+            None => codec::seal_value(VERSION, self),
+        }
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<CommandEntry, Error> {
-        let entry: CommandEntry = codec::open(LAYOUT, VERSION, bytes)?.last_value()?;
-        if entry.envelope.identities.len() == 1 { Ok(entry) } else { Err(Error::Invalid(LAYOUT, "number of parts")) }
+    pub(super) fn decode(bytes: &[u8]) -> Result<(CommandEntry, Option<Route>), Error> {
+        let (entry, route): (CommandEntry, _) = match bytes.first() {
+            Some(&VERSION_WITH_ROUTE) => codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?
+                .last_value()
+                .map(|(entry, route)| (entry, Some(route)))?,
+            _ => (codec::open(LAYOUT, VERSION, bytes)?.last_value()?, None),
+        };
+        if entry.envelope.identities.len() == 1 {
+            Ok((entry, route))
+        } else {
+            Err(Error::Invalid(LAYOUT, "number of parts"))
+        }
     }
 }
 
@@ -90,5 +106,17 @@ mod tests {
             assert_eq!(Entry::stamp_of(&entry.encode()), Some(9));
             assert_eq!(Entry::decode(&entry.encode()), Ok(entry));
         }
+    }
+
+    #[test]
+    fn a_command_for_a_route_is_never_read_as_one_for_the_whole_app() {
+        let envelope = Envelope { edge: 1, edge_sequence: 2, stamp_ms: 3, identities: vec![None] };
+        let entry =
+            CommandEntry { envelope, command: Command::Erase(Selection::Prefix("a".to_owned(), Hour(1)..Hour(2))) };
+        let bytes = crate::format::encode_command(&entry, Route::new("GET /a").as_ref());
+        golden::check("command-route-v2", &bytes);
+        assert_eq!(CommandEntry::decode(&bytes[1..]).unwrap(), (entry, Route::new("GET /a")));
+        assert_eq!(Entry::stamp_of(&bytes), Some(3));
+        assert!(matches!(Entry::decode(&bytes), Err(Error::Version(..))));
     }
 }

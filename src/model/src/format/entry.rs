@@ -24,7 +24,7 @@ use super::cell::Breakdowns;
 use super::checkpoint::{Checkpoint, DELTA_RATIO, DETAILED_DELTA_RATIO};
 use super::codec::{self, Error, Reader, put_bytes, put_limits, put_varint, take_limits};
 use super::command::{CommandEntry, Envelope};
-use crate::domain::{Identity, ProducerId, Sequence};
+use crate::domain::{Identity, ProducerId, Route, Sequence};
 use bytes::Bytes;
 
 const LAYOUT: &str = "events entry";
@@ -75,13 +75,29 @@ pub enum EntryBody {
 impl EntryBody {
     /// Reads an entry. [`Error::Version`] if it is of a kind or version that a newer build may understand.
     pub fn decode(bytes: &Bytes) -> Result<EntryBody, Error> {
-        match bytes.first() {
-            Some(&KIND_EVENTS) | None => EventsEntry::decode(bytes).map(EntryBody::Events),
-            Some(&KIND_CHECKPOINT) => Ok(EntryBody::Checkpoint(bytes.slice(1..))),
-            Some(&KIND_COMMAND) => CommandEntry::decode(&bytes[1..]).map(EntryBody::Command),
-            Some(kind) => Err(Error::Version("log entry", *kind)),
+        match decode_with_route(bytes)? {
+            (body, None) => Ok(body),
+            // Without its route, the command would erase whole apps.
+            (_, Some(_)) => Err(Error::Version("command", bytes[1])),
         }
     }
+}
+
+/// Like [`EntryBody::decode`], but also reads a command that applies to one route, and returns that route.
+pub fn decode_with_route(bytes: &Bytes) -> Result<(EntryBody, Option<Route>), Error> {
+    match bytes.first() {
+        Some(&KIND_EVENTS) | None => Ok((EntryBody::Events(EventsEntry::decode(bytes)?), None)),
+        Some(&KIND_CHECKPOINT) => Ok((EntryBody::Checkpoint(bytes.slice(1..)), None)),
+        Some(&KIND_COMMAND) => {
+            CommandEntry::decode(&bytes[1..]).map(|(entry, route)| (EntryBody::Command(entry), route))
+        }
+        Some(kind) => Err(Error::Version("log entry", *kind)),
+    }
+}
+
+/// Writes the entry of a command that applies to one route, or to whole apps.
+pub fn encode_command(entry: &CommandEntry, route: Option<&Route>) -> Bytes {
+    [&[KIND_COMMAND], &entry.encode(route)[..]].concat().into()
 }
 
 /// Events of many requests.
@@ -126,7 +142,9 @@ impl Entry {
     /// The stamp in the envelope of an encoded entry, if it has one.
     pub fn stamp_of(bytes: &[u8]) -> Option<u64> {
         match bytes {
-            [KIND_COMMAND, command @ ..] => CommandEntry::decode(command).ok().map(|entry| entry.envelope.stamp_ms),
+            [KIND_COMMAND, command @ ..] => {
+                CommandEntry::decode(command).ok().map(|(entry, _)| entry.envelope.stamp_ms)
+            }
             _ => EventsEntry::stamp_of(bytes),
         }
     }
@@ -150,7 +168,7 @@ impl Entry {
         match self {
             Entry::Events(events) => events.encode(),
             Entry::Checkpoint(checkpoint) => Entry::encode_checkpoint(checkpoint, None),
-            Entry::Command(command) => [&[KIND_COMMAND], &command.encode()[..]].concat().into(),
+            Entry::Command(command) => encode_command(command, None),
         }
     }
 }

@@ -27,6 +27,9 @@ pub const LEVEL_FENCES: u16 = 8;
 /// Route templates in the settings.
 pub const LEVEL_TEMPLATES: u16 = 8;
 
+/// Commands that apply to one route.
+pub const LEVEL_ROUTE_ERASURES: u16 = 8;
+
 const _: () = assert!(cluster_base::PROTECTION_LEVEL <= FEATURE_LEVEL);
 
 /// The highest level that this build understands.

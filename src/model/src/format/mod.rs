@@ -36,10 +36,13 @@ pub use checkpoint::{
 };
 pub use codec::Error;
 pub use command::{Command, CommandEntry, Envelope};
-pub use entry::{ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part};
+pub use entry::{
+    ENTRY_BYTES_MAX, ENTRY_BYTES_TARGET, Entry, EntryBody, EventsEntry, PARTS_MAX, Part, decode_with_route,
+    encode_command,
+};
 pub use level::{
     FEATURE_LEVEL, LEVEL_BACKUPS, LEVEL_BODY_IDENTITIES, LEVEL_BREAKDOWNS, LEVEL_COMMANDS, LEVEL_FENCES, LEVEL_KAFKA,
-    LEVEL_SCANS, LEVEL_TEMPLATES,
+    LEVEL_ROUTE_ERASURES, LEVEL_SCANS, LEVEL_TEMPLATES,
 };
 pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,

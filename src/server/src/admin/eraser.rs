@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use cluster::NodeId;
-use hourmark_model::domain::{Erased, Expiry, MinuteRetention, ProducerId, Retention, Window};
+use hourmark_model::domain::{Erased, Expiry, MinuteRetention, ProducerId, Retention, Route, Window};
 use hourmark_model::format::{Command, Token};
 use std::collections::BTreeSet;
 
@@ -11,6 +11,16 @@ use std::collections::BTreeSet;
 pub trait Eraser: Send + Sync + 'static {
     /// Has all partitions that it concerns carry out a command. With a `key`, each does so once, however often this is called.
     async fn give(&self, command: Command, key: Option<ProducerId>) -> Result<Outcome, CommandError>;
+
+    /// Like [`Eraser::give`] for one route. An erasure moves its events to [`Route::OTHER`], and leaves the totals of its app.
+    async fn give_for_route(
+        &self,
+        _command: Command,
+        _route: Route,
+        _key: Option<ProducerId>,
+    ) -> Result<Outcome, CommandError> {
+        Err(CommandError::Unavailable("this node cannot erase routes".to_owned()))
+    }
 
     /// The retention as far as this node knows it, now.
     fn expiry(&self) -> Expiry;

@@ -4,19 +4,21 @@
 //! command, and its deltas what came after it. The selected rollups are read once, to count them and take them out of the digest; the state
 //! changes with the checkpoint's last step.
 
+use super::moved_route::MovedRoute;
 use super::tombstones::Tombstone;
 use super::walk::Walk;
 use crate::error::Error;
 use crate::read::Reader;
 use crate::rows::series::Series;
 use crate::segments::cursor::Cursors;
+use crate::segments::runs::NewRuns;
 use crate::state::breakdowns::BreakdownTotals;
 use crate::state::recent::Recent;
 use crate::state::recent_row::rollup_hash;
 use crate::state::{Inner, quarantine};
 use cluster_base::Offset;
 use cluster_base::environment::has_too_many_files;
-use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Selection};
+use hourmark_model::domain::{AppId, Erased, Expiry, Hour, Route, Selection};
 use hourmark_model::format::{Command, Quarantined};
 use hourmark_model::segment::{Bucket, Checksum, Checksummer, SeriesKey};
 use std::collections::BTreeSet;
@@ -33,16 +35,26 @@ const ROLLUP_BYTES: usize = 256;
 /// Commands whose outcome is remembered, for those who ask again. The description of `repeated` in the HTTP API states the number.
 const OUTCOMES_MAX: usize = 256;
 
+/// A command, and what it applies to within the selected hours.
+#[derive(Debug)]
+pub struct ScopedCommand {
+    pub command: Command,
+    /// `None` for everything.
+    pub route: Option<Route>,
+}
+
 /// A command that is being carried out.
 pub struct Erasing {
     offset: u64,
-    command: Arc<Command>,
+    scoped: Arc<ScopedCommand>,
     /// False if it only counts.
     erases: bool,
     /// `None` once all is read.
     walk: Option<Walk>,
+    /// The last app that was counted in `found`.
     last_app: Option<AppId>,
-    /// The buckets in which `last_app` has breakdowns left to read.
+    bucket_app: Option<AppId>,
+    /// The buckets in which `bucket_app` has breakdowns left to read.
     buckets: BTreeSet<Bucket>,
     /// The hours that are erased in them.
     bucket_hours: Range<Hour>,
@@ -52,6 +64,8 @@ pub struct Erasing {
     erased_buckets: BTreeSet<Bucket>,
     /// The change of the breakdowns' totals.
     breakdowns: BreakdownTotals,
+    /// The cells of an erased route, under their new name.
+    moved: NewRuns,
     found: Erased,
     /// Above the revisions of all that was found.
     revision_floor: u64,
@@ -64,13 +78,16 @@ pub struct Erasing {
 
 impl Erasing {
     /// Begins the command at `offset`.
-    pub fn new(offset: Offset, command: Arc<Command>, inner: &Inner) -> Erasing {
+    pub fn new(offset: Offset, scoped: Arc<ScopedCommand>, inner: &Inner) -> Erasing {
+        let command = &scoped.command;
         let erases = command.erases(&inner.summary.erasures.expiry).is_some();
         let walk = (erases || matches!(*command, Command::Count(_))).then(Walk::default);
         let (last_app, found, revision_floor, digest, quarantined) = Default::default();
         Erasing {
             offset: offset.0,
-            command,
+            scoped,
+            bucket_app: None,
+            moved: NewRuns::default(),
             erases,
             walk,
             last_app,
@@ -101,7 +118,7 @@ impl Erasing {
                 continue;
             }
             let Some(walk) = &mut self.walk else { return Ok(false) };
-            let next = walk.next(self.command.selection(), |prefix, after| {
+            let next = walk.next(self.scoped.command.selection(), |prefix, after| {
                 Ok(reader.apps(prefix, after, 1)?.apps.pop().map(|found| found.app))
             });
             let Some((app, hours)) = next? else {
@@ -114,39 +131,52 @@ impl Erasing {
             walk.reach(end);
             self.bucket_hours = hours.start..end;
             let buckets = page.rows.iter().flat_map(|(hour, _)| [Bucket::Day(hour.day()), Bucket::Minutes(*hour)]);
-            self.buckets.extend(buckets.filter(|bucket| self.erases && self.cursors.has(*bucket)));
-            for (hour, stored) in &page.rows {
-                self.found += Erased { apps: 0, hours: 1, events: stored.rollup.events() };
+            let is_route = self.scoped.route.is_some();
+            self.buckets.extend(buckets.filter(|bucket| (self.erases || is_route) && self.cursors.has(*bucket)));
+            for (hour, stored) in page.rows.iter().filter(|_| !is_route) {
+                self.count(&app, Erased { apps: 0, hours: 1, events: stored.rollup.events() });
                 self.digest ^= rollup_hash(&series.suffix(*hour), stored);
                 self.revision_floor = self.revision_floor.max(stored.revision + 1);
             }
-            if !page.rows.is_empty() && self.last_app.as_ref() != Some(&app) {
-                self.found.apps += 1;
-                self.last_app = Some(app);
-            }
+            self.bucket_app = Some(app);
             read += APP_ROLLUPS + page.rows.len();
         }
         Ok(true)
     }
 
-    /// Reads the erased cells of `last_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
+    fn count(&mut self, app: &AppId, found: Erased) {
+        self.found += found;
+        if found.hours > 0 && self.last_app.as_ref() != Some(app) {
+            self.found.apps += 1;
+            self.last_app = Some(app.clone());
+        }
+    }
+
+    /// Reads the erased cells of `bucket_app` in a bucket. Returns how much work that was, in rollups. An error changes nothing.
     fn read_bucket(&mut self, reader: &Reader, bucket: Bucket) -> Result<usize, Error> {
-        let app = self.last_app.as_ref().expect("buckets are those of an app's hours");
-        let (whole, windows) =
-            (SeriesKey::encode(app, None), bucket.windows_of(|hour| self.bucket_hours.contains(&hour)));
-        let (mut checksummer, mut erased, mut bytes) =
-            (Checksummer::new(&reader.shared.sketch), Checksum::default(), 0);
+        let app = self.bucket_app.clone().expect("buckets are those of an app's hours");
+        let route = self.scoped.route.as_ref();
+        let first = SeriesKey::encode(&app, route);
+        let windows = bucket.windows_of(|hour| self.bucket_hours.contains(&hour));
+        let mut checksummer = Checksummer::new(&reader.shared.sketch);
+        let mut moved = route.map(|_| MovedRoute::new(&app, bucket));
+        let mut erased = Checksum::default();
+        let mut bytes = 0;
         self.cursors.visit(
             (bucket, windows),
-            app,
-            &whole,
-            |key, _| key.0.starts_with(&whole),
+            &first,
+            |key, _| if route.is_some() { key.0 == first } else { key.0.starts_with(&first) },
             &mut |key, chunk, windows| {
                 bytes += chunk.0.len();
-                checksummer.of(bucket, key, chunk, windows).map(|checksum| erased += checksum)
+                erased += checksummer.of(bucket, key, chunk, windows)?;
+                moved.iter_mut().try_for_each(|moved| moved.add(chunk, windows, &reader.shared.sketch))
             },
         )?;
         if erased != Checksum::default() {
+            if let Some(moved) = moved {
+                let found = moved.finish(&reader.shared, &mut self.moved)?;
+                self.count(&app, found);
+            }
             self.breakdowns.remove(bucket, erased);
             self.erased_buckets.insert(bucket);
         }
@@ -157,7 +187,11 @@ impl Erasing {
         let mut from = Offset(0);
         while let Some(entry) = reader.quarantined(from, 1)?.pop() {
             from = Offset(entry.offset).next();
-            if let Some((rest, events)) = quarantine::without(&entry, self.command.selection()) {
+            let changed = match &self.scoped.route {
+                Some(route) => quarantine::without_route(&entry, self.scoped.command.selection(), route).zip(Some(0)),
+                None => quarantine::without(&entry, self.scoped.command.selection()),
+            };
+            if let Some((rest, events)) = changed {
                 self.digest ^= quarantine::hash(&entry) ^ quarantine::hash(&rest);
                 self.quarantined.push(rest);
                 self.quarantined_events += events;
@@ -168,7 +202,7 @@ impl Erasing {
 
     /// The expiry that holds from this command on, if it brings one.
     pub fn expiry(&self) -> Option<&Expiry> {
-        match self.command.selection() {
+        match self.scoped.command.selection() {
             Selection::Expired(expiry) if self.erases => Some(expiry),
             _ => None,
         }
@@ -180,8 +214,9 @@ impl Erasing {
         (self.erases && (self.found.hours > 0 || !self.quarantined.is_empty() || self.expiry().is_none())).then(|| {
             Tombstone {
                 offset: self.offset,
-                selection: self.command.selection().clone(),
+                selection: self.scoped.command.selection().clone(),
                 revision_floor: self.revision_floor,
+                route: self.scoped.route.clone(),
             }
         })
     }
@@ -189,7 +224,9 @@ impl Erasing {
     /// Takes what is erased out of memory.
     pub fn remove_from(&self, recent: &mut Recent) {
         if self.erases {
-            recent.erase(self.command.selection());
+            if self.scoped.route.is_none() {
+                recent.erase(self.scoped.command.selection());
+            }
             self.quarantined.iter().for_each(|entry| recent.quarantine(entry.clone()));
         }
     }
@@ -207,15 +244,18 @@ impl Erasing {
             erasures.expiry = expiry.clone();
         }
         let Some(tombstone) = self.tombstone() else { return };
-        erasures.events += self.found.events;
         erasures.revision_floor = erasures.revision_floor.max(self.revision_floor);
-        inner.summary.rollups -= self.found.hours;
-        inner.summary.rows_digest ^= self.digest;
-        if let Some(totals) = &mut inner.summary.breakdowns {
-            totals.apply(&self.breakdowns);
+        if self.scoped.route.is_none() {
+            erasures.events += self.found.events;
+            inner.summary.rollups -= self.found.hours;
         }
+        inner.summary.rows_digest ^= self.digest;
         let tombstone = Arc::new(tombstone);
         self.erased_buckets.iter().for_each(|bucket| inner.segments.erase(*bucket, &tombstone));
+        if let Some(totals) = &mut inner.summary.breakdowns {
+            totals.apply(&self.breakdowns);
+            self.moved.add_to(&mut inner.segments, totals);
+        }
         inner.tombstones.0.push(tombstone);
         inner.epoch += 1;
         inner.quarantine_changes += self.quarantined.len();

@@ -1,6 +1,7 @@
 //! Deletion: a command leaves tombstones, and a background sweep then removes the rows that they hide.
 
 pub mod erase;
+mod moved_route;
 pub mod remains;
 pub mod sweep;
 pub mod tombstones;

@@ -4,15 +4,18 @@
 //! takes a new rollup for an old one. Segments have no revisions, and [list](crate::segments::list) their tombstones instead.
 //! Tombstones are a replica's own matter: they are in no snapshot and no digest.
 //!
-//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard.
+//! A tombstone's row is a sealed layout (version 1, CRC32C) of a [`Tombstone`] in postcard. In version 2, its route follows.
 
 use crate::rows::series::Series;
-use hourmark_model::domain::{Hour, Selection};
+use hourmark_model::domain::{Hour, Route, Selection};
 use hourmark_model::format::{Error, StoredRollup, codec};
+use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+const LAYOUT: &str = "tombstone";
 const VERSION: u8 = 1;
+const VERSION_WITH_ROUTE: u8 = 2;
 
 /// What one erasure has removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,9 @@ pub struct Tombstone {
     pub selection: Selection,
     /// Rollups with this revision or a higher one came later.
     pub revision_floor: u64,
+    /// The only route that it hides. The hours of apps then stay, because `revision_floor` is 0.
+    #[serde(skip)]
+    pub route: Option<Route>,
 }
 
 impl Tombstone {
@@ -41,6 +47,15 @@ impl Tombstone {
         self.selection.contains(series.app_name(), hour)
     }
 
+    /// Returns the windows that it hides of a series in a segment.
+    pub fn hidden_windows(&self, bucket: Bucket, key: SeriesKey<'_>) -> WindowSet {
+        if self.route.as_ref().is_some_and(|route| key.labels() != (Some(route.as_str().as_bytes()), &[])) {
+            return 0;
+        }
+        let app = key.app_name();
+        bucket.windows_of(|hour| self.selection.contains(app, hour))
+    }
+
     /// Whether somebody requested the erasure, as opposed to hours that have expired.
     pub fn is_explicit(&self) -> bool {
         !matches!(self.selection, Selection::Expired(_))
@@ -48,12 +63,19 @@ impl Tombstone {
 
     /// The value of its row.
     pub fn encode(&self) -> Vec<u8> {
-        codec::seal_value(VERSION, self).into()
+        match &self.route {
+            Some(route) => codec::seal_value(VERSION_WITH_ROUTE, &(self, route)).into(),
+            None => codec::seal_value(VERSION, self).into(),
+        }
     }
 
     /// Reads it.
     pub fn decode(bytes: &[u8]) -> Result<Tombstone, Error> {
-        codec::open("tombstone", VERSION, bytes)?.last_value()
+        if bytes.first() != Some(&VERSION_WITH_ROUTE) {
+            return codec::open(LAYOUT, VERSION, bytes)?.last_value();
+        }
+        let (tombstone, route): (Tombstone, Route) = codec::open(LAYOUT, VERSION_WITH_ROUTE, bytes)?.last_value()?;
+        Ok(Tombstone { route: Some(route), ..tombstone })
     }
 }
 

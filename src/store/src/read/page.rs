@@ -159,7 +159,7 @@ impl<'a> Page<'a> {
                 let is_near = |key: SeriesKey<'_>, chunk: Chunk<'_>| {
                     key.0.starts_with(&whole) && (counts(key, chunk) || matches!(key.labels(), (Some(_), [_, ..])))
                 };
-                self.read((Bucket::Minutes(*hour), *windows), app, &whole, is_near, counts)?;
+                self.read((Bucket::Minutes(*hour), *windows), &whole, is_near, counts)?;
             }
             self.collect(name, None);
         }
@@ -169,7 +169,7 @@ impl<'a> Page<'a> {
     fn find_overflow(&mut self, app: &AppId) -> Result<(), Error> {
         let other = SeriesKey::encode(app, Some(&Route::other()));
         for (day, windows) in &self.days {
-            self.cursors.visit((*day, *windows), app, &other, |key, _| key.0 == other, &mut |_, chunk, windows| {
+            self.cursors.visit((*day, *windows), &other, |key, _| key.0 == other, &mut |_, chunk, windows| {
                 if chunk.windows()? & windows != 0 {
                     self.collector.note_overflow();
                 }
@@ -219,7 +219,7 @@ impl<'a> Page<'a> {
         let wanted = std::mem::take(&mut self.route_windows);
         let mut bytes = 0;
         for (bucket, windows) in &wanted {
-            bytes += self.read((*bucket, *windows), app, &own, |key, _| key.0 == own, |_, _| true)?;
+            bytes += self.read((*bucket, *windows), &own, |key, _| key.0 == own, |_, _| true)?;
         }
         self.route_windows = wanted;
         let reads = 1 + bytes / READ_BYTES;
@@ -232,7 +232,6 @@ impl<'a> Page<'a> {
     fn read(
         &mut self,
         (bucket, windows): (Bucket, WindowSet),
-        app: &AppId,
         from: &[u8],
         is_near: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
         counts: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
@@ -240,7 +239,7 @@ impl<'a> Page<'a> {
         let mut bytes = 0;
         let slices = self.slices.get_or_insert_with(|| [(); 2].map(|()| Slices::new(&self.selection.periods)));
         let slices = &mut slices[usize::from(matches!(bucket, Bucket::Day(_)))];
-        self.cursors.visit((bucket, windows), app, from, is_near, &mut |key, chunk, windows| {
+        self.cursors.visit((bucket, windows), from, is_near, &mut |key, chunk, windows| {
             bytes += chunk.0.len();
             if counts(key, chunk) { slices.add(bucket, chunk, windows, self.sketch) } else { Ok(()) }
         })?;

@@ -41,7 +41,6 @@ impl Reader {
                 let (mut routes, is_route) = (BTreeSet::new(), |key: SeriesKey<'_>| key.0.starts_with(&prefix));
                 cursors.visit(
                     (bucket, bucket.windows()),
-                    app,
                     &prefix,
                     |key, _| is_route(key),
                     &mut |key, chunk, windows| {

@@ -2,7 +2,6 @@
 
 use super::list::{Buckets, Listed};
 use crate::error::Error;
-use hourmark_model::domain::AppId;
 use hourmark_model::format;
 use hourmark_model::segment::{Bucket, Chunk, PageReader, SeriesKey, WindowSet};
 use std::collections::BTreeMap;
@@ -41,10 +40,10 @@ impl Cursor {
         self.reader.as_ref().map(|reader| (reader.key(), reader.chunk()))
     }
 
-    /// Returns the erased windows of an app.
+    /// Returns the erased windows of a series.
     #[inline]
-    pub fn erased(&self, app: &str) -> WindowSet {
-        self.listed.erased(self.bucket, app)
+    pub fn erased(&self, key: SeriesKey<'_>) -> WindowSet {
+        self.listed.erased(self.bucket, key)
     }
 
     /// Moves to the first entry whose key is not below `key`.
@@ -117,23 +116,24 @@ impl Cursors {
             .or_insert_with(|| all.iter().map(|listed| Cursor::new(bucket, listed.clone())).collect())
     }
 
-    /// Visits the entries of an app from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
+    /// Visits the entries from the key `from` on, in each segment of a bucket, as long as `is_wanted` holds.
     pub fn visit(
         &mut self,
         (bucket, windows): (Bucket, WindowSet),
-        app: &AppId,
         from: &[u8],
         is_wanted: impl Fn(SeriesKey<'_>, Chunk<'_>) -> bool,
         each: &mut Visit<'_>,
     ) -> Result<(), Error> {
+        if windows == 0 {
+            return Ok(());
+        }
         for cursor in self.of(bucket) {
-            let windows = windows & !cursor.erased(app.as_str());
-            if windows == 0 {
-                continue;
-            }
             cursor.seek(from)?;
             while let Some((key, chunk)) = cursor.entry().filter(|(key, chunk)| is_wanted(*key, *chunk)) {
-                each(key, chunk, windows).map_err(|error| cursor.damaged(error))?;
+                let windows = windows & !cursor.erased(key);
+                if windows != 0 {
+                    each(key, chunk, windows).map_err(|error| cursor.damaged(error))?;
+                }
                 cursor.advance()?;
             }
         }

@@ -7,7 +7,7 @@ use super::file::{Location, Segment};
 use crate::delete::tombstones::Tombstone;
 use cluster_base::planted;
 use hourmark_model::domain::Hour;
-use hourmark_model::segment::{Bucket, WindowSet};
+use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -60,10 +60,10 @@ impl Listed {
         matches!(self.segment.location(), Location::File(_))
     }
 
-    /// Returns the erased windows of an app.
-    pub fn erased(&self, bucket: Bucket, app: &str) -> WindowSet {
-        let erased_by = |tombstone: &Arc<Tombstone>| bucket.windows_of(|hour| tombstone.selection.contains(app, hour));
-        self.tombstones.iter().map(erased_by).fold(0, |all, windows| all | windows)
+    /// Returns the erased windows of a series.
+    #[inline]
+    pub fn erased(&self, bucket: Bucket, key: SeriesKey<'_>) -> WindowSet {
+        self.tombstones.iter().fold(0, |all, tombstone| all | tombstone.hidden_windows(bucket, key))
     }
 }
 

@@ -52,11 +52,9 @@ impl Merge {
         {
             app.clear();
             app.extend_from_slice(first.whole_app().0);
-            let name = SeriesKey(&app).app_name();
             for cursor in &mut self.cursors {
-                let erased = cursor.erased(name);
                 while let Some((key, chunk)) = cursor.entry().filter(|(key, _)| key.0.starts_with(&app)) {
-                    self.entries.push(key, chunk, erased);
+                    self.entries.push(key, chunk, cursor.erased(key));
                     cursor.advance()?;
                 }
             }

@@ -11,7 +11,7 @@ use super::restore::Restoring;
 use super::tail::{EntryKind, Enveloped, TailEntry};
 use super::{Condition, DeltaCounts, Inner, PartitionState, Shared, quarantine};
 use crate::dedup::Decision;
-use crate::delete::erase::Erasing;
+use crate::delete::erase::{Erasing, ScopedCommand};
 use crate::delete::tombstones::Tombstones;
 use crate::error::Error;
 use crate::rows::keys;
@@ -126,13 +126,13 @@ impl Shared {
             let step = RestoreStep::decode(&payload).map_err(Error::UnknownEntry)?;
             return Ok(self.decide_restore_step(position, bytes, step));
         }
-        let read = EntryBody::decode(&payload).and_then(|body| match body {
+        let read = format::decode_with_route(&payload).and_then(|(body, route)| match body {
             EntryBody::Checkpoint(body) => self.begin_checkpoint(position, bytes, CheckpointReader::new(body)?),
             EntryBody::Events(entry) => Ok(self.decide(position, bytes, entry.envelope(), |envelope, decision| {
                 Enveloped::of(&entry, envelope, decision)
             })),
             EntryBody::Command(entry) => Ok(self.decide(position, bytes, entry.envelope, |envelope, decision| {
-                Enveloped::of_command(entry.command, envelope, decision)
+                Enveloped::of_command(ScopedCommand { command: entry.command, route }, envelope, decision)
             })),
         });
         read.or_else(|error| {

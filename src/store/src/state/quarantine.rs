@@ -6,7 +6,7 @@
 use super::summary::row_hash;
 use crate::rows::{Row, keys};
 use bytes::Bytes;
-use hourmark_model::domain::{Hour, Selection};
+use hourmark_model::domain::{Hour, Route, Selection};
 use hourmark_model::format::codec::{put_bytes, put_varint};
 use hourmark_model::format::{Batch, ENTRY_BYTES_MAX, Error, EventsEntry, Quarantined, codec};
 
@@ -52,6 +52,22 @@ pub fn without(entry: &Quarantined, selection: &Selection) -> Option<(Quarantine
     }
     let gone = before.saturating_sub(events.events());
     (gone > 0).then(|| (Quarantined { payload: events.encode(), ..entry.clone() }, gone))
+}
+
+/// The entry with [`Route::OTHER`] in place of a route, in each batch that has selected events; `None` if that changes nothing.
+pub fn without_route(entry: &Quarantined, selection: &Selection, route: &Route) -> Option<Quarantined> {
+    let mut events = EventsEntry::decode(&entry.payload).ok()?;
+    for part in &mut events.parts {
+        let Ok(batch) = Batch::decode(&part.batch) else { continue };
+        let mut is_selected = false;
+        batch.for_each_app(|app, events| {
+            is_selected |= events.iter().any(|(time, _)| selection.contains(app, time.hour()))
+        });
+        if is_selected && let Some(renamed) = batch.without_route(route) {
+            part.batch = renamed;
+        }
+    }
+    Some(Quarantined { payload: events.encode(), ..entry.clone() }).filter(|rest| rest != entry)
 }
 
 fn names(bytes: &[u8], selection: &Selection) -> bool {
@@ -103,5 +119,24 @@ mod tests {
         assert!(rows.is_sorted());
         assert_eq!(entry(5, &values(&quarantined)), Ok(quarantined.clone()));
         assert!(entry(5, &values(&quarantined)[..3]).is_err());
+    }
+
+    #[test]
+    fn an_erased_route_leaves_a_quarantined_entry_but_its_events_stay() {
+        use hourmark_model::domain::{Details, EventTime, ResponseTime};
+        let mut builder = hourmark_model::format::BatchBuilder::default();
+        builder.add("shop", EventTime(0), ResponseTime(1));
+        builder.describe_last(&Details { route: "/secret", ..Details::default() });
+        let parts = vec![hourmark_model::format::Part { identity: None, events: 1, batch: builder.finish() }];
+        let payload = EventsEntry { edge: 1, edge_sequence: 1, stamp_ms: 1, parts }.encode();
+        let entry = Quarantined { offset: 5, events: 1, reason: String::new(), payload };
+        let erase = |app: &str| {
+            without_route(&entry, &Selection::Prefix(app.to_owned(), Hour(0)..Hour(1)), &Route::new("/secret").unwrap())
+        };
+        assert_eq!(erase("other"), None);
+        let rest = erase("shop").unwrap().payload;
+        assert!(
+            !String::from_utf8_lossy(&rest).contains("secret") && EventsEntry::decode(&rest).unwrap().events() == 1
+        );
     }
 }

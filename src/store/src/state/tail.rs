@@ -3,10 +3,11 @@
 //! It is only in memory. After a restart the log gives the entries again.
 
 use crate::dedup::Decision;
+use crate::delete::erase::ScopedCommand;
 use bytes::Bytes;
 use cluster_base::{LogPosition, Offset};
 use hourmark_model::domain::Acceptance;
-use hourmark_model::format::{Checkpoint, Command, Envelope, EventsEntry, RestoreStep, Tally};
+use hourmark_model::format::{Checkpoint, Envelope, EventsEntry, RestoreStep, Tally};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -38,7 +39,7 @@ pub struct Enveloped {
     /// When it was applied here, for metrics only.
     pub applied_at: Instant,
     /// Its command, unless that is a repeat.
-    pub command: Option<Arc<Command>>,
+    pub command: Option<Arc<ScopedCommand>>,
 }
 
 /// An entry of the tail.
@@ -70,7 +71,7 @@ impl Enveloped {
     }
 
     /// A command with the decision about it.
-    pub fn of_command(command: Command, envelope: Envelope, decision: &Decision) -> Enveloped {
+    pub fn of_command(command: ScopedCommand, envelope: Envelope, decision: &Decision) -> Enveloped {
         let acceptance = decision.acceptance();
         let command = acceptance.counts(0).then(|| Arc::new(command));
         Enveloped { envelope, acceptance, events: 0, accepted: 0, applied_at: Instant::now(), command }
@@ -178,7 +179,7 @@ impl TailEntry {
     }
 
     /// Returns its command, unless that is a repeat.
-    pub fn command(&self) -> Option<&Arc<Command>> {
+    pub fn command(&self) -> Option<&Arc<ScopedCommand>> {
         match &self.kind {
             EntryKind::Enveloped(enveloped) => enveloped.command.as_ref(),
             _ => None,

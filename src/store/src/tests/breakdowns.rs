@@ -10,7 +10,7 @@ use cluster_base::{Payload, StateMachine};
 use hourmark_model::domain::{AppId, Hour, Minute, Outcome, ResponseTime, Rollup, Route, Selection};
 use hourmark_model::format::{
     AppFilter, Breakdowns, Cell, Command, CommandEntry, Entry, Envelope, MinuteLimits, RouteFilter, SeriesSelection,
-    Spans,
+    Spans, encode_command,
 };
 use hourmark_model::segment::{self, Bucket};
 use proptest::prelude::*;
@@ -99,6 +99,30 @@ impl World {
         self.log.model.consumed = Some(through);
         self.events.extend(added);
         self.replicas.iter().for_each(|replica| self.log.feed(replica));
+    }
+
+    /// Erases a route, in the checkpoint that also adds these events.
+    pub fn erase_route(&mut self, selection: Selection, number: u8, added: &[Event], limits: MinuteLimits) {
+        let is_erased = |event: &&mut Event| {
+            event.1 == number && selection.contains(name(event.0).as_str(), minute(event.2).hour())
+        };
+        let mut hours = Vec::new();
+        for event in self.events.iter_mut().filter(is_erased) {
+            event.1 = 3;
+            hours.push((event.0, minute(event.2).hour()));
+        }
+        let offset = self.log.entries.len() as u64;
+        let envelope = Envelope { edge: 2, edge_sequence: offset, stamp_ms: 1, identities: vec![None] };
+        let entry = CommandEntry { envelope, command: Command::Erase(selection) };
+        self.log.push(Payload::Data(encode_command(&entry, route(number).as_ref())));
+        self.checkpoint(None, added, limits);
+
+        let found = self.replicas[1].state.shared.lock().summary.erasures.outcomes[&offset];
+        let apps = BTreeSet::from_iter(hours.iter().map(|(app, _)| app));
+        assert_eq!(
+            [found.apps, found.hours, found.events],
+            [apps.len(), BTreeSet::from_iter(&hours).len(), hours.len()].map(|count| count as u64)
+        );
     }
 
     pub async fn settle(&self) {
@@ -192,12 +216,15 @@ fn some_events() -> impl Strategy<Value = Vec<Event>> {
     prop_oneof![3 => prop::collection::vec((0u8..2, 0u8..4, 0u32..360, 0u64..1000), 1..120), 1 => dense]
 }
 
-fn some_erasure() -> impl Strategy<Value = Option<Selection>> {
+/// With the number 1 or 2, only that route is erased.
+type Erasure = (Selection, u8);
+
+fn some_erasure() -> impl Strategy<Value = Option<Erasure>> {
     let erasure = (0u8..3, 0u32..6, 1u32..4).prop_map(|(app, from, length)| match app {
         2 => Selection::Prefix("app".to_owned(), hour(from)..hour(from + length)),
         _ => Selection::Named([(name(app), vec![hour(from)..hour(from + length)])].into()),
     });
-    prop::option::of(erasure)
+    prop::option::of((erasure, 0u8..4))
 }
 
 fn some_limits() -> impl Strategy<Value = MinuteLimits> {
@@ -208,12 +235,15 @@ fn some_limits() -> impl Strategy<Value = MinuteLimits> {
     ]
 }
 
-async fn agrees_with_the_events(steps: Vec<(Option<Selection>, Vec<Event>, MinuteLimits, u8)>) {
+async fn agrees_with_the_events(steps: Vec<(Option<Erasure>, Vec<Event>, MinuteLimits, u8)>) {
     let mut world = World::new();
     for (erased, added, limits, then) in steps {
         let (snapshot, digest) = (world.replicas[1].state.snapshot().await.unwrap(), world.replicas[1].state.digest());
         let snapshot = (then == 0).then_some(snapshot);
-        world.checkpoint(erased, &added, limits);
+        match erased {
+            Some((selection, route @ (1 | 2))) => world.erase_route(selection, route, &added, limits),
+            erased => world.checkpoint(erased.map(|(selection, _)| selection), &added, limits),
+        }
         assert!(world.replicas[0].state.minutes().first.is_none_or(|first| first >= limits.first_hour));
         match then {
             0 | 1 => world.settle().await,
@@ -244,7 +274,7 @@ async fn agrees_with_the_events(steps: Vec<(Option<Selection>, Vec<Event>, Minut
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn scans_of_routes_and_minutes_agree_with_the_events(
         steps in prop::collection::vec((some_erasure(), some_events(), some_limits(), 0u8..9), 1..12),

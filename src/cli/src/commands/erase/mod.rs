@@ -1,9 +1,9 @@
-//! `hourmark erase`: removes apps, or some of their hours, for good.
+//! `hourmark erase`: permanently removes apps, some of their hours, or the name of a route.
 
 mod file;
 
 use super::send::Fields;
-use crate::confirm::{Confirmation, new_key, tell_outcome, tell_pending};
+use crate::confirm::{Confirmation, amount, new_key, tell_outcome, tell_pending};
 use crate::connection::Connection;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output;
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 /// Apps that are listed before the question.
 const NAMED_MAX: usize = 20;
 
-/// Permanently delete apps or time ranges
+/// Permanently delete apps, time ranges or routes
 ///
 /// Shows how much data would be erased and prompts for confirmation. All matching events that were acknowledged before
 /// the command are erased from every replica. Events sent afterwards are counted as usual.
@@ -43,6 +43,9 @@ Examples:
   # Erase events that a wrong clock placed in 1970
   hourmark erase --all --to 1971-01-01
 
+  # Erase a route whose name has a secret
+  hourmark erase checkout --route 'GET /reset/hunter2'
+
   # Undo an import
   hourmark erase --file events.ndjson")]
 pub struct Arguments {
@@ -58,6 +61,9 @@ pub struct Arguments {
     /// Undo an import: for each app, erase the hours in which this file has events. Use - for stdin
     #[arg(long, group = "apps", conflicts_with_all = ["from", "to"], value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
+    /// Erase only the route with exactly this name. Its events move to (other), and the app's totals stay
+    #[arg(long, conflicts_with = "file", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    route: Option<String>,
     /// With --file, erase the hours even if they contain more or fewer events than the file
     #[arg(long, conflicts_with_all = ["app", "prefix", "all"])]
     force: bool,
@@ -98,7 +104,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let (requests, file_events) = arguments.requests()?;
     let expected = arguments.events.or(file_events).filter(|_| !arguments.force);
     if confirmation.dry_run || !confirmation.yes || expected.is_some() {
-        let found = send(&client, &requests, true, confirmation).await?;
+        let found = send(&client, &requests, true, arguments).await?;
         if let Some(events) = expected.filter(|events| ![0, *events].contains(&found.events)) {
             return Err(Failure::new(Exit::Failed, not_the_files(events, found.events)));
         }
@@ -106,9 +112,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
         if confirmation.dry_run || found.events == 0 {
             return arguments.show(&client, &EraseResponse { dry_run: confirmation.dry_run, ..found }).await;
         }
-        confirmation.prompt(&found)?;
+        confirmation.prompt(&arguments.what(&found))?;
     }
-    arguments.show(&client, &send(&client, &requests, false, confirmation).await?).await?;
+    arguments.show(&client, &send(&client, &requests, false, arguments).await?).await?;
     if arguments.file.is_some() {
         tell("To import this file again, use `hourmark send` with --again.");
     }
@@ -164,7 +170,7 @@ impl Arguments {
 
     /// Says which apps go whole, because a prefix may fit more than was meant.
     async fn name_apps(&self, client: &Client) -> Outcome {
-        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() {
+        if !(self.all || self.prefix.is_some()) || self.from.is_some() || self.to.is_some() || self.route.is_some() {
             return Ok(());
         }
         let path = format!("/v1/apps?limit={NAMED_MAX}&prefix={}", encode(self.prefix.as_deref().unwrap_or_default()));
@@ -172,6 +178,13 @@ impl Arguments {
         let names = page["apps"].as_array().into_iter().flatten().filter_map(|app| app["app_id"].as_str());
         names.chain(page["next"].is_string().then_some("…")).for_each(|name| tell(format_args!("  {name}")));
         Ok(())
+    }
+
+    fn what(&self, found: &EraseResponse) -> String {
+        match &self.route {
+            Some(route) => format!("the route {route:?}, moving {} to (other)", amount(found)),
+            None => amount(found),
+        }
     }
 
     async fn show(&self, client: &Client, answer: &EraseResponse) -> Outcome {
@@ -185,10 +198,16 @@ impl Arguments {
         if answer.events == 0 {
             tell_pending(client, answer).await;
             let has_star = self.app.iter().chain(&self.prefix).any(|name| name.contains('*'));
-            let hint = if has_star { "; * is not a wildcard, so use --prefix without it" } else { "" };
+            let hint = match self.route {
+                _ if has_star => "; * is not a wildcard, so use --prefix without it",
+                Some(_) => {
+                    "; --route needs the exact name, with the method, as `hourmark top --app APP --group-by route` shows it"
+                }
+                None => "",
+            };
             return Err(Failure::new(Exit::NotFound, format!("no matching events to erase{hint}")));
         }
-        tell_outcome(client, answer).await;
+        tell_outcome(client, answer, &self.what(answer)).await;
         Ok(())
     }
 }
@@ -198,8 +217,9 @@ async fn send(
     client: &Client,
     requests: &[Request],
     dry_run: bool,
-    flags: &Confirmation,
+    arguments: &Arguments,
 ) -> Result<EraseResponse, Failure> {
+    let route = arguments.route.as_ref().map_or(String::new(), |route| format!("&route={}", encode(route)));
     let mut all = EraseResponse { dry_run, ..EraseResponse::default() };
     for (number, request) in (1..).zip(requests) {
         if requests.len() > 1 {
@@ -209,7 +229,8 @@ async fn send(
             Request::Ranges(ranges) => (Method::Post, format!("/v1/erase?dry_run={dry_run}"), json(ranges)),
             Request::Apps(query) => (Method::Delete, format!("/v1/apps?dry_run={dry_run}&{query}"), String::new()),
         };
-        let answer: EraseResponse = client.change_once(method, &path, &body, &new_key(), flags.timeout).await?;
+        let answer: EraseResponse =
+            client.change_once(method, &(path + &route), &body, &new_key(), arguments.confirmation.timeout).await?;
         all.apps += answer.apps;
         all.hours += answer.hours;
         all.events += answer.events;

@@ -2,7 +2,7 @@
 
 use super::Batch;
 use super::builder::{Grouped, encode};
-use crate::domain::{EventTime, RouteKind, RouteTemplates};
+use crate::domain::{EventTime, Route, RouteKind, RouteTemplates};
 use bytes::Bytes;
 
 impl Batch<'_> {
@@ -14,6 +14,18 @@ impl Batch<'_> {
         is_taken: impl Fn(&str, EventTime) -> bool,
     ) -> Vec<(u16, u32, Bytes)> {
         self.name_and_split(&RouteTemplates::default(), RouteKind::Raw, share_of, is_taken)
+    }
+
+    /// Encodes the batch again with [`Route::OTHER`] in place of a route; `None` if it lacks the route. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn without_route(mut self, route: &Route) -> Option<Bytes> {
+        if !self.routes.contains(&route.as_str()) {
+            return None;
+        }
+        self.routes.iter_mut().filter(|name| **name == route.as_str()).for_each(|name| *name = Route::OTHER);
+        self.name_and_split(&RouteTemplates::default(), RouteKind::Named, |_| 0, |_, _| true)
+            .pop()
+            .map(|(.., bytes)| bytes)
     }
 
     /// Like [`Batch::split_by`] with templates, for routes of any kind. Not part of the stable interface.

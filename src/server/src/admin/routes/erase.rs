@@ -1,6 +1,6 @@
 //! The routes that erase hours of apps.
 
-use super::commands::{self, DryRun, give, key};
+use super::commands::{self, give, key};
 use super::settings;
 use crate::access::{Audit, Caller};
 use crate::admin::eraser::Eraser;
@@ -13,7 +13,7 @@ use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use cluster::SecretHash;
 use hourmark_api::{EraseRequest, EraseResponse, RANGES_MAX};
-use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, Hour, Selection};
+use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId, Hour, Route, Selection};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,7 +43,15 @@ struct Api;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
+struct RangesParameters {
+    route: Option<String>,
+    dry_run: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct AppParameters {
+    route: Option<String>,
     from: Option<String>,
     to: Option<String>,
     dry_run: Option<String>,
@@ -52,6 +60,7 @@ struct AppParameters {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AppsParameters {
+    route: Option<String>,
     prefix: Option<String>,
     all: Option<String>,
     from: Option<String>,
@@ -67,6 +76,7 @@ struct AppsParameters {
         ("app_id" = String, Path, description = "The app, percent-encoded", example = "checkout"),
         ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
         ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
+        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -86,12 +96,14 @@ async fn erase_app(
     headers: HeaderMap,
 ) -> Result<Json<EraseResponse>, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("app_id"))?;
-    let AppParameters { from, to, dry_run } = commands::parameters(&uri)?;
+    let AppParameters { from, to, route, dry_run } = commands::parameters(&uri)?;
+    let route = route.as_deref().map(parse_route).transpose()?;
     let (app, hours) = (app(&name)?, hours(from, to)?);
     let (dry_run, key) = (flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_app(&name)?;
-    audit.begin(&format!("erase app {}", described(&name, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Named([(app, vec![hours])].into()), dry_run, key).await.map(Json)
+    let action = action(route.as_ref());
+    audit.begin(&format!("{action} app {}", described(&name, &hours)), dry_run).await?;
+    give(&*eraser, Selection::Named([(app, vec![hours])].into()), route, dry_run, key).await.map(Json)
 }
 
 /// Erases all apps with a name prefix, or a time range of all apps.
@@ -101,6 +113,7 @@ async fn erase_app(
         ("all" = Option<bool>, Query, description = "Select all apps. Use this instead of `prefix`"),
         ("from" = Option<String>, Query, description = "The start of the first hour to erase"),
         ("to" = Option<String>, Query, description = "The end of the last hour to erase"),
+        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -118,7 +131,8 @@ async fn erase_apps(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let AppsParameters { prefix, all, from, to, dry_run } = commands::parameters(&uri)?;
+    let AppsParameters { prefix, all, from, to, route, dry_run } = commands::parameters(&uri)?;
+    let route = route.as_deref().map(parse_route).transpose()?;
     if prefix.is_some() == flag("all", all.as_deref())? {
         return Err(Problem::bad_parameter("prefix", "set either a prefix or all=true"));
     }
@@ -128,13 +142,15 @@ async fn erase_apps(
     }
     let (hours, dry_run, key) = (hours(from, to)?, flag("dry_run", dry_run.as_deref())?, key(&headers)?);
     allowance.check_prefix(&prefix)?;
-    audit.begin(&format!("erase apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
-    give(&*eraser, Selection::Prefix(prefix, hours), dry_run, key).await.map(Json)
+    let action = action(route.as_ref());
+    audit.begin(&format!("{action} apps with prefix {}", described(&prefix, &hours)), dry_run).await?;
+    give(&*eraser, Selection::Prefix(prefix, hours), route, dry_run, key).await.map(Json)
 }
 
 /// Erases a list of time ranges of any apps.
 #[utoipa::path(post, path = "/v1/erase", tag = "erase", request_body = EraseRequest,
     params(
+        ("route" = Option<String>, Query, description = "Erase only the route with exactly this name. Its events move to `(other)`, and the totals stay"),
         ("dry_run" = Option<bool>, Query, description = "Count what would be erased, without erasing it"),
         ("Idempotency-Key" = Option<String>, Header, description = "Makes the request safe to retry: identical requests with the same key erase only once")
     ),
@@ -153,7 +169,8 @@ async fn erase_ranges(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<EraseResponse>, Problem> {
-    let DryRun { dry_run } = commands::parameters(&uri)?;
+    let RangesParameters { route, dry_run } = commands::parameters(&uri)?;
+    let route = route.as_deref().map(parse_route).transpose()?;
     let EraseRequest { ranges } = read_json(&headers, body).await?;
     if ranges.len() > RANGES_MAX {
         return Err(Problem::bad_parameter(
@@ -171,8 +188,9 @@ async fn erase_ranges(
     let named = apps.iter().flat_map(|(app, ranges)| ranges.iter().map(|hours| described(app.as_str(), hours)));
     let named: Vec<String> = named.take(AUDITED_RANGES_MAX).collect();
     let count: usize = apps.values().map(Vec::len).sum();
-    audit.begin(&format!("erase {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
-    give(&*eraser, Selection::Named(apps), dry_run, key).await.map(Json)
+    let action = action(route.as_ref());
+    audit.begin(&format!("{action} {count} ranges of {} apps: {}", apps.len(), named.join(", ")), dry_run).await?;
+    give(&*eraser, Selection::Named(apps), route, dry_run, key).await.map(Json)
 }
 
 /// A name and its hours, for the audit. No file may keep the name of what is erased whole, so that is given by its hash.
@@ -184,6 +202,23 @@ fn described(name: &str, hours: &Range<Hour>) -> String {
         true => format!("sha256:{}", SecretHash::of(name.as_bytes()).short()),
         false => format!("{name:?}{range}"),
     }
+}
+
+/// A route is erased because of its name, so the audit has only a hash of that.
+fn action(route: Option<&Route>) -> String {
+    route.map_or("erase".to_owned(), |route| {
+        format!("erase route sha256:{} of", SecretHash::of(route.as_str().as_bytes()).short())
+    })
+}
+
+/// The name is not normalized, because earlier releases have stored names that today's rules would change.
+fn parse_route(name: &str) -> Result<Route, Problem> {
+    Route::new(name).filter(|_| name != Route::OTHER).ok_or_else(|| {
+        Problem::bad_parameter(
+            "route",
+            "must be the exact name of a route, such as `GET /cart/{id}`, and not `(other)`",
+        )
+    })
 }
 
 fn app(name: &str) -> Result<AppId, Problem> {

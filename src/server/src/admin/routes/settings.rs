@@ -102,7 +102,7 @@ pub(super) async fn change_settings(
             eraser.set_with_minutes(&expiry.retention, wanted.window, change, wanted.revision).await?;
     }
     let settings = written(&expiry, window, (!change.is_empty()).then_some(minutes));
-    let expired = give(&*eraser, Selection::Expired(expiry), dry_run, key).await?;
+    let expired = give(&*eraser, Selection::Expired(expiry), None, dry_run, key).await?;
     Ok(Json(SettingsUpdate { settings, expired }))
 }
 
