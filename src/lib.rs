@@ -178,10 +178,10 @@ pub mod ingest {
     pub mod readers {
         pub use hourmark_readers::{
             BYTE_ORDER_MARK, Batches, ColumnsChange, DateOrder, DecimalMark, DetectError as Unread, DetectError,
-            Encoded, Encoding, Expired, Field, Format, HEAD_BYTES, HELD_BYTES_MAX, Layout, LeftOut, Mapping,
-            OptionStyle as Voice, OptionStyle, Options, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX, Reason, Records,
-            Rejections, RoutePattern, Sink, TextReader, Unit, compression_of, has_own_names, look_up, recognise,
-            recognise_lines, recognise_parquet_rows, without_details,
+            Encoded, Encoding, ErrorStatuses, Expired, Field, FieldFilter, Format, HEAD_BYTES, HELD_BYTES_MAX, Layout,
+            LeftOut, Mapping, OptionStyle as Voice, OptionStyle, Options, PARQUET_MAGIC, Plan, REJECTIONS_LISTED_MAX,
+            Reason, Records, Rejections, RoutePattern, Sink, TextReader, Unit, compression_of, has_own_names, look_up,
+            recognise, recognise_lines, recognise_parquet_rows, without_details,
         };
 
         /// Reads a line into an event.

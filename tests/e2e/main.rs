@@ -17,6 +17,7 @@ mod logs;
 mod manual;
 mod operation;
 mod query_commands;
+mod requests;
 mod route_names;
 mod schema_check;
 mod security;

@@ -30,6 +30,8 @@ pub struct KafkaConfig {
     pub route_field: String,
     /// The field that has the status.
     pub status_field: String,
+    /// Further statuses that are failures.
+    pub error_status: String,
 }
 
 impl Default for KafkaConfig {
@@ -46,6 +48,7 @@ impl Default for KafkaConfig {
             timezone: String::new(),
             route_field: String::new(),
             status_field: String::new(),
+            error_status: String::new(),
         }
     }
 }
@@ -57,6 +60,7 @@ impl KafkaConfig {
         let mut options = Options::default();
         options.route = given(&self.route_field);
         options.status = given(&self.status_field);
+        options.error_statuses = parse("kafka_error_status", &self.error_status)?.unwrap_or_default();
         let mapping = &mut options.mapping;
         mapping.voice = OptionStyle::Flags;
         mapping.app = given(&self.app);
@@ -68,6 +72,7 @@ impl KafkaConfig {
     }
 }
 
-fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Option<T>, String> {
+/// Reads the text of a setting that is empty if it is not given.
+pub(crate) fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Option<T>, String> {
     (!text.is_empty()).then(|| text.parse::<T>().map_err(|why| format!("{name} = {text:?}: {why}"))).transpose()
 }

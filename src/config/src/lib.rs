@@ -113,6 +113,7 @@ impl NodeConfig {
     pub fn validate(&self) -> Result<(), Error> {
         self.base.validate()?;
         self.kafka.options().map_err(Error::Conflict)?;
+        self.otlp.error_statuses().map_err(Error::Conflict)?;
         if !self.kafka.address.is_empty() && self.kafka.topics.is_empty() {
             let why = "kafka_addr requires kafka_topics, because Hourmark discards records that are not events; list the \
                        topics that have response times, such as --kafka-topics requests";

@@ -128,6 +128,15 @@ pub struct OtlpConfig {
     pub exclude: Vec<RoutePattern>,
     /// Whether the sampling threshold in a span's `tracestate` becomes its weight.
     pub weights: bool,
+    /// Further HTTP statuses that are failures; empty for none.
+    pub error_status: String,
+}
+
+impl OtlpConfig {
+    /// Reads [`OtlpConfig::error_status`]. The error names the setting.
+    pub fn error_statuses(&self) -> Result<hourmark_readers::ErrorStatuses, String> {
+        crate::kafka::parse("otlp_error_status", &self.error_status).map(Option::unwrap_or_default)
+    }
 }
 
 impl From<Config> for NodeConfig {

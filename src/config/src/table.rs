@@ -229,6 +229,14 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Switch(|config| &mut config.otlp.weights),
     },
     Setting {
+        name: "otlp_error_status",
+        what: "Further HTTP statuses of spans that are failures, such as `429,499` or `4xx`. Give all nodes the same value.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.otlp.error_status),
+    },
+    Setting {
         name: "kafka_addr",
         what: "The address to listen on for Kafka producers, such as `0.0.0.0:9092`. The port uses the TLS settings \
                of the HTTP port, and accepts an API key as the password of SASL PLAIN. Consumers are not supported.",
@@ -321,6 +329,14 @@ pub const SETTINGS: &[Setting] = &[
         empty_default: "`status`",
         is_basic: false,
         kind: Kind::Text(|config| &mut config.kafka.status_field),
+    },
+    Setting {
+        name: "kafka_error_status",
+        what: "Further statuses of Kafka records that are failures, such as `429,499` or `4xx`.",
+        why: "",
+        empty_default: "none",
+        is_basic: false,
+        kind: Kind::Text(|config| &mut config.kafka.error_status),
     },
     Setting {
         name: "max_future",

@@ -238,7 +238,7 @@ impl Node {
         let (supervisor, sources) = sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
         host.serve_backups(backup::Replicas::start(environment, &cluster, &store, &aggregation));
-        let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp), metrics.otlp.clone());
+        let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp)?, metrics.otlp.clone());
         let source = NodeSource {
             cluster: cluster.clone(),
             query: query.clone(),
@@ -466,8 +466,13 @@ fn start_error(config: &Config, error: &cluster::Error) -> Error {
     }
 }
 
-fn otlp_rules(config: &OtlpConfig) -> otlp::Rules {
-    otlp::Rules { exclude: config.exclude.clone(), weights: config.weights.then_some(true), ..otlp::Rules::default() }
+fn otlp_rules(config: &OtlpConfig) -> Result<otlp::Rules, Error> {
+    Ok(otlp::Rules {
+        error_statuses: config.error_statuses().map_err(Error::Configuration)?,
+        exclude: config.exclude.clone(),
+        weights: config.weights.then_some(true),
+        ..otlp::Rules::default()
+    })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use crate::protocol::Malformed;
 use crate::rules::AppTemplate;
 use crate::span::{Detail, Span, Visitor, whole};
-use hourmark_readers::spans::{Attributes, Kind, elements, entries, scalar};
+use hourmark_readers::spans::{Attributes, Kind, elements, entries, is_error_status, scalar};
 use std::borrow::Cow;
 
 /// Calls `visit` for each span. Whether it fails does not depend on `detail`.
@@ -53,7 +53,7 @@ fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) 
     // The span borrows the texts that had escapes.
     let mut pairs = Vec::new();
     let mut span = Span {
-        kind: kind.parse().map_or_else(|_| Kind::from_name(&kind), Kind::from_number),
+        kind: Kind::from_name(&kind),
         trace_id: trace_id.as_bytes(),
         span_id: span_id.as_bytes(),
         parent_id: parent_id.as_bytes(),
@@ -70,7 +70,7 @@ fn visit_span(object: &str, detail: Detail, app: &str, visit: &mut Visitor<'_>) 
                 pairs.push((key, value));
             }
         });
-        if matches!(&*scalar(field(status, "code")), "2" | "STATUS_CODE_ERROR") {
+        if is_error_status(&scalar(field(status, "code"))) {
             span.attributes.set_failed();
         }
     }

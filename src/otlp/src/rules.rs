@@ -1,8 +1,8 @@
-//! What users can configure: the name of a span's app, the routes to leave out, and whether spans have weights.
+//! What users can configure: the name of a span's app, the routes to leave out, further failures, and whether spans have weights.
 
 use hourmark_model::domain::{APP_ID_BYTES_MAX, AppId};
-use hourmark_readers::RoutePattern;
 use hourmark_readers::spans::UNKNOWN_SERVICE;
+use hourmark_readers::{ErrorStatuses, RoutePattern};
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -24,6 +24,8 @@ pub struct Rules {
     pub exclude: Vec<RoutePattern>,
     /// Whether the sampling threshold in `tracestate` becomes a weight. If nobody has decided, it does not, and the sender is warned.
     pub weights: Option<bool>,
+    /// Further HTTP statuses that are failures.
+    pub error_statuses: ErrorStatuses,
 }
 
 /// A text in which each `{key}` stands for an attribute of the span's resource, such as `{service.namespace}/{service.name}`.

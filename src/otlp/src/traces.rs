@@ -6,32 +6,28 @@ use crate::rules::Rules;
 use crate::span::{Detail, Span};
 use crate::{json, protobuf};
 use hourmark_model::domain::{Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime};
-use hourmark_readers::spans::{Kind, is_excluded_as, server_key};
+use hourmark_readers::spans::{Nesting, SWITCHING_PROTOCOLS, is_excluded_as, is_queue_poll};
 use hourmark_readers::{Field, Reason, Sink, sampling};
-
-/// With this status, a span lasts as long as its WebSocket connection.
-const SWITCHING_PROTOCOLS: u64 = 101;
 
 /// Gives `sink` an event or a rejection for each span that is a request. Spans are numbered from 1, in the order of the body.
 ///
-/// Returns how many spans were ignored: those that are not requests, are nested in another server span of this body, are WebSocket
-/// connections, or are excluded. After an error, `sink` is unchanged.
+/// Returns how many spans were ignored: those that are not requests, are [replaced](Nesting) by another span of this body, are queue
+/// polls or WebSocket connections, or are excluded. After an error, `sink` is unchanged.
 ///
-/// Cost: two passes over the body, and eight bytes for each server span.
+/// Cost: two passes over the body, and eight bytes for each request.
 pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Sink<'_>) -> Result<u64, Malformed> {
     let for_each_span = match encoding {
         Encoding::Protobuf => protobuf::for_each_span,
         Encoding::Json => json::for_each_span,
     };
     // A span is exported when it ends, so a parent usually follows its child.
-    let mut servers = Vec::new();
+    let mut keys = Vec::new();
     for_each_span(body, &rules.app, Detail::Ids, &mut |app, span| {
-        let server = span.filter(|span| span.kind == Kind::Server && !span.span_id.is_empty());
-        servers.extend(server.map(|span| server_key(app, span.trace_id, span.span_id)));
+        keys.extend(span.and_then(|span| nesting(app, span)?.replaces));
     })?;
-    servers.sort_unstable();
+    keys.sort_unstable();
 
-    let mut mapper = Mapper { rules, servers, route: String::new(), route_name: String::new() };
+    let mut mapper = Mapper { rules, keys, route: String::new(), route_name: String::new() };
     let mut record = 0;
     let mut ignored = 0;
     for_each_span(body, &rules.app, Detail::Requests, &mut |app, span| {
@@ -47,8 +43,8 @@ pub fn read_traces(body: &[u8], encoding: Encoding, rules: &Rules, sink: &mut Si
 
 struct Mapper<'r> {
     rules: &'r Rules,
-    /// The sorted keys of all server spans.
-    servers: Vec<u64>,
+    /// The sorted keys that [replace](Nesting::replaces) spans.
+    keys: Vec<u64>,
     /// Buffers that all spans reuse.
     route: String,
     route_name: String,
@@ -61,7 +57,7 @@ enum Mapped {
 
 impl Mapper<'_> {
     fn push(&mut self, record: u64, app: &str, span: &Span<'_>, sink: &mut Sink<'_>) -> Result<Mapped, Reason> {
-        if !span.is_request() || self.is_nested(app, span) {
+        if !span.is_request() || is_queue_poll(span.kind, span.name, &span.attributes) || self.is_replaced(app, span) {
             return Ok(Mapped::Ignored);
         }
         let (request, route_kind) = span.attributes.request_and_kind(span.name);
@@ -85,19 +81,23 @@ impl Mapper<'_> {
             sink.warn(UNWEIGHTED, "if your own sampler sets the rate in tracestate, send the header Hourmark-Weights: true, and otherwise false");
         }
         let weight = sampled.filter(|_| self.rules.weights == Some(true)).unwrap_or_default();
-        let outcome = Outcome::new(request.status, Some(request.has_failed));
+        let outcome =
+            self.rules.error_statuses.apply(request.status, Outcome::new(request.status, Some(request.has_failed)));
         let details = Details { method: request.method, route, outcome, weight };
         sink.set_route_kind(route_kind);
         sink.push(record, &Event { app_id: app, time, response_time, details });
         Ok(Mapped::Pushed)
     }
 
-    fn is_nested(&self, app: &str, span: &Span<'_>) -> bool {
-        span.kind == Kind::Server
-            && !span.parent_id.is_empty()
-            && span.parent_id != span.span_id
-            && self.servers.binary_search(&server_key(app, span.trace_id, span.parent_id)).is_ok()
+    fn is_replaced(&self, app: &str, span: &Span<'_>) -> bool {
+        nesting(app, span)
+            .and_then(|nesting| nesting.replaced_by)
+            .is_some_and(|key| self.keys.binary_search(&key).is_ok())
     }
+}
+
+fn nesting(app: &str, span: &Span<'_>) -> Option<Nesting> {
+    Nesting::of(span.kind, app, [span.trace_id, span.span_id, span.parent_id], &span.attributes)
 }
 
 fn duration(span: &Span<'_>) -> Result<ResponseTime, Reason> {

@@ -78,6 +78,12 @@ impl Layout {
         self.is_usual() && !self.has_weights() && self.templates.is_empty()
     }
 
+    /// Returns whether the format has no records of some failed requests. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn omits_failures(&self) -> bool {
+        self.mapped.as_ref().is_some_and(|mapped| mapped.omits_failures)
+    }
+
     /// Whether a field for weights was given, or the format has one.
     pub fn has_weights(&self) -> bool {
         self.weight_field.is_some()

@@ -16,6 +16,18 @@ pub enum LeftOut {
     Excluded,
     /// It is another message of a program that also logs its requests.
     Message,
+    /// It is a TCP connection that a proxy has passed on.
+    Connection,
+    /// It is a redirect or an embedded resource of a JMeter sample.
+    SubResult,
+    /// Its logger times a part of a request, or repeats one.
+    OtherTimer,
+    /// It is a client, producer or internal span that has a parent.
+    InnerSpan,
+    /// It is a span that only waits for messages.
+    QueuePoll,
+    /// It does not meet the condition of [`Options::filter`](crate::Options::filter).
+    Filtered,
 }
 
 impl LeftOut {
@@ -25,18 +37,27 @@ impl LeftOut {
         format!("left out {count} {record}{}: {why}", if count == 1 { "" } else { "s" })
     }
 
+    /// Returns whether one of the user's options has left the record out.
+    pub fn is_requested(self) -> bool {
+        matches!(self, LeftOut::Excluded | LeftOut::Filtered)
+    }
+
     /// The name of such a record, and the reason for leaving it out.
     pub(crate) fn words(self) -> (&'static str, &'static str) {
         match self {
-            LeftOut::WebSocket => {
-                ("WebSocket connection", "with status 101, the duration is the lifetime of the connection")
-            }
+            LeftOut::WebSocket => ("WebSocket connection", "the duration is the lifetime of the connection"),
             LeftOut::Transaction => ("transaction", "the requests within a transaction are counted instead"),
             LeftOut::NestedSpan => ("nested server span", "the outer span of the same service is the request"),
             LeftOut::OutboundSidecar => {
                 ("outbound sidecar record", "the inbound record of the same request is counted instead")
             }
             LeftOut::Excluded => ("excluded request", "the route matches an exclude pattern"),
+            LeftOut::Connection => ("TCP connection", "a line without a method and a path is not a request"),
+            LeftOut::SubResult => ("sub-result", "the parent sample includes its redirects and embedded resources"),
+            LeftOut::OtherTimer => ("timed log message", "the logger times a part of a request, or repeats a request"),
+            LeftOut::InnerSpan => ("inner span", "only server, consumer and root spans are requests"),
+            LeftOut::QueuePoll => ("queue poll", "the spans that process the messages are counted instead"),
+            LeftOut::Filtered => ("filtered record", "the field does not match the where condition"),
             LeftOut::Message => ("log message", "a line without a response time is not a request"),
         }
     }

@@ -1,28 +1,30 @@
-//! The loop that turns the lines of every format but the native one into events, and decides which records are requests.
+//! The loop that turns the lines of every format but the native one into events.
 
 use crate::app_names::AppNames;
-use crate::cells::record::{APP, Cells, KIND, VALUE, shown};
+use crate::cells::record::{APP, Cells, KIND, KindField, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, Rules, app_fault};
 use crate::detect::columns::{Choice, unknown_unit};
+use crate::doubts::{Doubts, Seen};
 use crate::formats::gatling;
+use crate::formats::jmeter_labels::{self, Labels};
 use crate::formats::logs::Log;
 use crate::formats::objects::Objects;
 use crate::formats::table::Table;
 use crate::formats::wrappers::Wrapper;
 use crate::left_out::LeftOut;
-use crate::mapping::OptionStyle;
 use crate::ndjson::{AMBIGUOUS_MIN, LINE_BYTES_MAX};
 use crate::optional::Optional;
-use crate::options::{Options, RoutePattern};
+use crate::options::Options;
+use crate::outcome::{ErrorStatuses, HTTP_STATUSES, Statuses};
+use crate::requests::Requests;
 use crate::sink::Sink;
-use crate::spans::is_excluded_as;
 use crate::stages::encoding::text;
 use crate::syntax::BYTE_ORDER_MARK;
 use crate::{Field, REJECTIONS_LISTED_MAX, Reason, Rejections};
-use hourmark_model::domain::{AppId, Details, Event, EventTime, Outcome, ResponseTime, RouteKind, Weight};
+use hourmark_model::domain::{AppId, Details, Event, EventTime, NS_PER_MS, Outcome, ResponseTime, RouteKind, Weight};
 use hourmark_model::zone::Zone;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::cell::OnceCell;
 use std::num::NonZeroU16;
 
 /// Rows of a table from which the order in dates and the decimal mark are learned. In other inputs programs write them.
@@ -38,13 +40,12 @@ pub struct Mapped {
     pub shape: Shape,
     pub rules: Rules,
     pub wrapper: Option<Wrapper>,
-    exclude: Vec<RoutePattern>,
-    is_load_test: bool,
-    has_messages: bool,
-    /// Whether the input has nothing but transactions, so that they are its requests.
-    counts_transactions: bool,
-    /// The apps whose own sidecar logs their requests.
-    inbound_apps: BTreeSet<Vec<u8>>,
+    /// See [`Tool::omits_failures`](crate::detect::tools::Tool::omits_failures).
+    pub omits_failures: bool,
+    requests: Requests,
+    statuses: Statuses,
+    error_statuses: ErrorStatuses,
+    doubts: Doubts,
     app_names: AppNames,
     /// What the description says after the fields.
     notes: String,
@@ -123,11 +124,11 @@ impl Mapped {
             shape,
             rules: Rules::new(choice, options),
             wrapper: None,
-            exclude: options.exclude.clone(),
-            is_load_test: choice.is_load_test,
-            has_messages: choice.has_messages,
-            counts_transactions: false,
-            inbound_apps: BTreeSet::new(),
+            omits_failures: choice.omits_failures,
+            requests: Requests::new(choice, options),
+            statuses: Statuses::Unknown,
+            error_statuses: options.error_statuses.clone(),
+            doubts: Doubts::new(choice, options),
             app_names: AppNames::Verbatim,
             notes: choice.weight_name.as_ref().map_or(String::new(), |name| format!("; requests per record: {name}")),
         };
@@ -144,13 +145,20 @@ impl Mapped {
         }
         mapped.rules.learn(&records, table.filter(|(is_w3c, _)| !is_w3c).map(|(_, separator)| separator));
 
-        let requests = records.iter().zip(&optionals).filter(|(cells, _)| mapped.is_request(cells));
+        let requests = records.iter().zip(&optionals).filter(|(cells, _)| mapped.is_wanted_metric(cells));
         let requests: Vec<_> =
             requests.filter(|(cells, _)| cells[VALUE].first().is_some_and(u8::is_ascii_digit)).collect();
-        mapped.counts_transactions = !requests.is_empty()
-            && requests.iter().all(|(_, optional)| optional.left_out == Some(LeftOut::Transaction));
-        let inbound = requests.iter().filter(|(_, optional)| optional.is_inbound);
-        mapped.inbound_apps = inbound.map(|(cells, _)| cells[APP].to_vec()).collect();
+        if choice.kind == Some(KindField::Label) {
+            mapped.requests.labels = mapped.labels(head);
+        }
+        if !matches!(mapped.shape, Shape::Log(_)) {
+            let inbound = requests.iter().filter(|(_, optional)| optional.is_inbound);
+            mapped.requests.inbound_apps = Some(inbound.map(|(cells, _)| cells[APP].to_vec()).collect());
+        }
+        let has_http_status =
+            optionals.iter().filter_map(Optional::status).any(|status| HTTP_STATUSES.contains(&status));
+        mapped.statuses = choice.statuses.unwrap_or(if has_http_status { Statuses::Http } else { Statuses::Unknown });
+        mapped.notes.extend(choice.caveat.map(|caveat| format!("; {caveat}")));
         mapped.app_names = match options.mapping.app {
             _ if choice.names[APP] == Field::AppId.name() => AppNames::Verbatim,
             Some(_) => AppNames::WithoutQuery,
@@ -173,18 +181,36 @@ impl Mapped {
         Ok(mapped)
     }
 
+    fn sample<'a>(&self, line: &'a [u8]) -> Option<Sample<'a>> {
+        let mut optional = Optional::default();
+        let cells = self.shape.cells(line, Detail::ReasonOnly, &mut optional).ok()??;
+        Some((cells, optional))
+    }
+
+    #[cold]
+    fn labels(&self, text: &[u8]) -> Labels {
+        Labels::learn(lines(text).filter_map(|(_, line)| {
+            let (mut cells, optional) = self.sample(line)?;
+            let (start, elapsed) = self.rules.read(&cells, &mut None, Detail::ReasonOnly).ok()?;
+            Some(jmeter_labels::Sample {
+                label: std::mem::take(&mut cells[KIND]),
+                thread: optional.thread,
+                start_ms: start.0,
+                elapsed_ms: elapsed.0 / NS_PER_MS,
+                is_transaction: optional.left_out == Some(LeftOut::Transaction),
+            })
+        }))
+    }
+
     fn samples<'a>(&self, head: &'a [u8]) -> Vec<Sample<'a>> {
-        let sample = |(_, line): (u64, &'a [u8])| {
-            let mut optional = Optional::default();
-            let cells = self.shape.cells(line, Detail::ReasonOnly, &mut optional).ok()??;
-            Some((cells, optional))
-        };
+        let sample = |(_, line): (u64, &'a [u8])| self.sample(line);
         if let Some(table) = self.table() {
             let rows = lines(head).take(LEARNED_ROWS).take_while(|(_, line)| !table.is_other_header(line));
             return rows.filter_map(sample).collect();
         }
-        let mut requests =
-            lines(head).filter_map(sample).filter(|(cells, _)| self.is_request(cells) && !cells[VALUE].is_empty());
+        let mut requests = lines(head)
+            .filter_map(sample)
+            .filter(|(cells, _)| self.is_wanted_metric(cells) && !cells[VALUE].is_empty());
         let mut samples: Vec<Sample<'a>> = requests.by_ref().take(LEARNED_OTHERS).collect();
         let needs_more = |(cells, optional): &Sample<'_>| {
             cells[APP].contains(&b'/') || optional.left_out.is_some() || optional.is_inbound
@@ -214,6 +240,8 @@ impl Mapped {
     ) {
         let mut last_day = None;
         let mut unwrapped = Vec::new();
+        let mut seen = Seen::default();
+        let labels = OnceCell::new();
         let mut name = String::new();
         for (number, line) in lines(text) {
             let is_listed = sink.rejections.listed.len() < REJECTIONS_LISTED_MAX;
@@ -233,32 +261,28 @@ impl Mapped {
             // Matched by reference, because moving the cells would copy 120 bytes for each line.
             let found = self.shape.cells(line, detail, &mut optional);
             let cells = match &found {
-                Ok(Some(cells)) if self.is_request(cells) => cells,
+                Ok(Some(cells)) if self.is_wanted_metric(cells) => cells,
                 Ok(_) => continue,
                 Err(row_error) => {
                     self.reject(sink, number, line, b"", row_error.clone());
                     continue;
                 }
             };
-            if let Some(kind) = self.left_out(cells, &optional, &mut name) {
-                sink.leave_out(kind);
+            if let Some(kind) =
+                self.requests.left_out(cells, &optional, || labels.get_or_init(|| self.labels(text)), &mut name)
+            {
+                if self.is_record(line) {
+                    sink.leave_out(kind);
+                }
                 continue;
             }
-            if optional.lacks_weight() {
-                sink.rejections.warn("sampled spans are counted without weights", || {
-                    let option = OptionStyle::Both.option("weight-field", "tracestate");
-                    format!("if your own sampler sets the rate in their tracestate, pass {option}.")
-                });
-            }
-            // gRPC's status for success is 0.
-            if self.is_load_test
-                && optional.status().is_some_and(|status| (status == 0) != cells[KIND].starts_with(b"grpc"))
-            {
-                optional.fail();
-            }
+            let is_grpc_metric = !self.rules.kinds.is_empty() && cells[KIND].starts_with(b"grpc");
+            let statuses = if is_grpc_metric { Statuses::GrpcClient } else { self.statuses };
             let app = self.app_of(cells, &optional, &mut name);
             let added = self.rules.read(cells, &mut last_day, detail).and_then(|(time, response_time)| {
-                let details = optional.details(number, time, response_time);
+                self.doubts.check(cells, &optional, statuses, &mut seen, &mut sink.rejections);
+                let outcome = self.error_statuses.apply(optional.status(), optional.evidence.outcome(statuses));
+                let details = optional.details_with(outcome, number, time, response_time);
                 let row = Row { number, app, time, response_time, details, route_kind: optional.route_kind, detail };
                 match optional.samples {
                     0 | 1 => each(sink, &row),
@@ -285,39 +309,12 @@ impl Mapped {
     }
 
     #[inline]
-    fn is_request(&self, cells: &Cells<'_>) -> bool {
+    fn is_wanted_metric(&self, cells: &Cells<'_>) -> bool {
         let kinds = self.rules.kinds;
         // k6 declares each metric in a line without a time.
         let is_declaration =
             || matches!(self.shape, Shape::Objects(_)) && cells[..KIND].iter().all(|cell| cell.is_empty());
         kinds.is_empty() || (kinds.iter().any(|kind| kind.as_bytes() == &cells[KIND][..]) && !is_declaration())
-    }
-
-    /// Why a record does not count, if it does not. `name` is scratch memory.
-    #[inline]
-    fn left_out(&self, cells: &Cells<'_>, optional: &Optional<'_>, name: &mut String) -> Option<LeftOut> {
-        match optional.left_out {
-            None if self.has_messages && cells[VALUE].is_empty() => return Some(LeftOut::Message),
-            None => {}
-            Some(LeftOut::Transaction) if self.counts_transactions => {}
-            // A text log decides this itself.
-            Some(LeftOut::OutboundSidecar)
-                if !matches!(self.shape, Shape::Log(_)) && !self.inbound_apps.contains(&cells[APP][..]) => {}
-            kind => return kind,
-        }
-        if optional.status() == Some(101) && !self.is_load_test {
-            return Some(LeftOut::WebSocket);
-        }
-        (!self.exclude.is_empty() && self.is_excluded(&cells[APP], optional, name)).then_some(LeftOut::Excluded)
-    }
-
-    fn is_excluded(&self, app: &[u8], optional: &Optional<'_>, name: &mut String) -> bool {
-        // A field that is the app is not also the route.
-        let route = match optional.route() {
-            "" if app.contains(&b'/') => text(app),
-            route => Cow::Borrowed(route),
-        };
-        is_excluded_as(optional.route_kind, &self.exclude, optional.method(), &route, name)
     }
 
     /// The app of a record, which may be written to `name`.
@@ -352,9 +349,14 @@ impl Mapped {
         Ok(app)
     }
 
+    /// Returns false for the header and the comments of a table.
+    fn is_record(&self, line: &[u8]) -> bool {
+        !self.table().is_some_and(|table| table.is_no_row(line))
+    }
+
     #[cold]
     fn reject(&self, sink: &mut Sink<'_>, number: u64, line: &[u8], app: &[u8], row_error: RowError) {
-        if !self.table().is_some_and(|table| table.is_no_row(line)) {
+        if self.is_record(line) {
             sink.rejections.add_explained(number, row_error.reason, &text(app), row_error.message);
         }
     }

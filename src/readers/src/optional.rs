@@ -4,6 +4,7 @@
 
 use crate::json::has_escapes;
 use crate::left_out::LeftOut;
+use crate::outcome::{self, Evidence, Status, Statuses, has_error};
 use crate::stages::encoding::text;
 use hourmark_model::domain::{Details, EventTime, Outcome, ResponseTime, RouteKind, Weight};
 use std::borrow::Cow;
@@ -36,6 +37,20 @@ pub enum OptionalField {
     Sampled,
     /// Marks a span whose route is a template.
     Template,
+    /// A further field for errors, which can only make a request a failure.
+    OtherError,
+    /// A gRPC code, as a name or a number.
+    GrpcStatus,
+    /// The status of a span, as a name or a number.
+    SpanStatus,
+    /// The ID of a span's parent.
+    Parent,
+    /// Envoy's response flags.
+    ResponseFlags,
+    /// The request's `Upgrade` header.
+    Upgrade,
+    /// JMeter's thread name.
+    Thread,
 }
 
 impl OptionalField {
@@ -60,12 +75,9 @@ impl OptionalField {
 pub struct Optional<'a> {
     route: Cow<'a, str>,
     method: Cow<'a, str>,
-    status: Option<u64>,
-    has_failed: Option<bool>,
-    /// An empty error text leaves the decision to the status. Without a status, it is a success.
-    is_error_empty: bool,
+    /// What the record says about its outcome.
+    pub evidence: Evidence,
     weight: Option<f64>,
-    has_succeeded: Option<bool>,
     is_sampled: bool,
     /// What the route is.
     pub route_kind: RouteKind,
@@ -76,6 +88,12 @@ pub struct Optional<'a> {
     pub other_app: Option<&'a str>,
     /// Whether the sidecar of the receiving service has written the record.
     pub is_inbound: bool,
+    /// Whether it is a span with a parent.
+    pub has_parent: bool,
+    /// Whether the client has asked for another protocol, such as WebSocket.
+    pub is_upgrade: bool,
+    /// See [`OptionalField::Thread`]; `None` also if it has escapes.
+    pub thread: Option<&'a [u8]>,
     /// Set for a record that is not a request.
     pub left_out: Option<LeftOut>,
 }
@@ -84,12 +102,22 @@ impl<'a> Optional<'a> {
     /// Returns the details of the event with this time and response time. `record` is its number within the request.
     #[inline]
     pub fn details(&self, record: u64, time: EventTime, response_time: ResponseTime) -> Details<'_> {
-        let has_failed = if self.is_error_empty && self.status.is_none() { Some(false) } else { self.has_failed };
-        let has_failed = self.has_succeeded.map(|has_succeeded| !has_succeeded).or(has_failed);
+        self.details_with(self.evidence.outcome(Statuses::Native), record, time, response_time)
+    }
+
+    /// Like [`Optional::details`] for a format that reads statuses in another way.
+    #[inline]
+    pub fn details_with(
+        &self,
+        outcome: Outcome,
+        record: u64,
+        time: EventTime,
+        response_time: ResponseTime,
+    ) -> Details<'_> {
         Details {
             method: &self.method,
             route: &self.route,
-            outcome: Outcome::new(self.status, has_failed),
+            outcome,
             weight: self
                 .weight
                 .map_or(Weight::ONE, |weight| Weight::rounded(requests(weight), record, time, response_time)),
@@ -116,12 +144,7 @@ impl<'a> Optional<'a> {
     /// Returns the status, if the record has one.
     #[inline]
     pub fn status(&self) -> Option<u64> {
-        self.status
-    }
-
-    /// Makes the request a failure, unless a field other than the status says how it has ended.
-    pub fn fail(&mut self) {
-        self.has_failed.get_or_insert(true);
+        self.evidence.status.number()
     }
 
     /// Sets a field to a string.
@@ -130,16 +153,24 @@ impl<'a> Optional<'a> {
         match field {
             OptionalField::Route => self.route = value,
             OptionalField::Method => self.method = value,
-            OptionalField::Status => self.status = digits(value.as_bytes()),
-            OptionalField::Error if value.is_empty() => self.is_error_empty = true,
-            OptionalField::Error => self.has_failed = has_failed(value.as_bytes()),
+            OptionalField::Status => self.set_status(digits(value.as_bytes()), value.as_bytes()),
+            OptionalField::Error if value.is_empty() => self.evidence.is_error_empty = true,
+            OptionalField::Error => self.evidence.has_error = has_error(value.as_bytes()),
             OptionalField::Weight => self.weight = float(value.as_bytes()),
             OptionalField::Request => self.set_request(value),
             // A request without a host has taken its time too. Text logs have the same name for it.
             OptionalField::OtherApp if value.is_empty() => self.other_app = Some("-"),
             OptionalField::OtherApp => self.other_app = if let Cow::Borrowed(app) = value { Some(app) } else { None },
+            OptionalField::Thread => {
+                self.thread = if let Cow::Borrowed(name) = value { Some(name.as_bytes()) } else { None }
+            }
             _ => self.set_bytes(field, value.as_bytes()),
         }
+    }
+
+    #[inline(always)]
+    fn set_status(&mut self, number: Option<u64>, text: &[u8]) {
+        self.evidence.status = number.map_or_else(|| Status::of_word(text), Status::Number);
     }
 
     #[inline]
@@ -165,8 +196,16 @@ impl<'a> Optional<'a> {
     fn set_bytes(&mut self, field: OptionalField, value: &[u8]) {
         let count = || digits(value).map_or(0, |count| u32::try_from(count).unwrap_or(u32::MAX));
         match field {
-            OptionalField::Success => self.has_succeeded = has_succeeded(value),
-            OptionalField::Exception => self.has_failed = Some(!value.is_empty() && has_failed(value) == Some(true)),
+            OptionalField::Success => self.evidence.has_succeeded = outcome::has_succeeded(value),
+            OptionalField::Exception => self.evidence.has_error = Some(has_error(value) == Some(true)),
+            OptionalField::OtherError if has_error(value) == Some(true) => self.evidence.add_fault(Some(true)),
+            OptionalField::ResponseFlags if outcome::envoy_was_cut_off(value) => self.evidence.add_fault(Some(true)),
+            OptionalField::GrpcStatus => self.evidence.add_fault(outcome::grpc_has_failed(value)),
+            OptionalField::SpanStatus => self.evidence.add_fault(outcome::span_has_failed(value)),
+            OptionalField::Parent => {
+                self.has_parent = !outcome::is_missing(value) && value.iter().any(|digit| *digit != b'0')
+            }
+            OptionalField::Upgrade => self.is_upgrade = !outcome::is_missing(value),
             OptionalField::Sampled => self.is_sampled = true,
             OptionalField::Template => self.route_kind = RouteKind::Template,
             OptionalField::Samples => self.samples = count(),
@@ -186,10 +225,13 @@ impl<'a> Optional<'a> {
         let is_whole = |number: &f64| *number >= 0.0 && number.fract() == 0.0;
         match field {
             OptionalField::Status => {
-                self.status = digits(value).or_else(|| float(value).filter(is_whole).map(|number| number as u64));
+                self.set_status(
+                    digits(value).or_else(|| float(value).filter(is_whole).map(|number| number as u64)),
+                    value,
+                );
             }
             OptionalField::Weight => self.weight = float(value),
-            OptionalField::Error => self.has_failed = has_failed(value),
+            OptionalField::Error => self.evidence.has_error = has_error(value),
             _ => self.set_bytes(field, value),
         }
     }
@@ -198,8 +240,10 @@ impl<'a> Optional<'a> {
     #[inline]
     pub fn set_boolean(&mut self, field: OptionalField, value: bool) {
         match field {
-            OptionalField::Error | OptionalField::Exception => self.has_failed = Some(value),
-            OptionalField::Success => self.has_succeeded = Some(value),
+            OptionalField::Error | OptionalField::Exception => self.evidence.has_error = Some(value),
+            OptionalField::Success => self.evidence.has_succeeded = Some(value),
+            OptionalField::OtherError if value => self.evidence.add_fault(Some(true)),
+            OptionalField::Upgrade => self.is_upgrade = value,
             _ => {}
         }
     }
@@ -218,6 +262,9 @@ impl<'a> Optional<'a> {
             number @ [b'-' | b'0'..=b'9', ..] => self.set_number(field, number),
             b"true" => self.set_boolean(field, true),
             b"false" => self.set_boolean(field, false),
+            [b'{' | b'[', ..] if field != OptionalField::Success && outcome::has_content(json) => {
+                self.set_boolean(field, true)
+            }
             _ => {}
         }
     }
@@ -229,7 +276,8 @@ impl<'a> Optional<'a> {
         match field {
             _ if cell.is_empty() && field != OptionalField::Exception => {}
             OptionalField::Status | OptionalField::Weight => self.set_number(field, &cell),
-            OptionalField::Error => self.has_failed = has_failed(&cell),
+            OptionalField::Error => self.evidence.has_error = has_error(&cell),
+            OptionalField::Thread => self.thread = if let Cow::Borrowed(name) = cell { Some(name) } else { None },
             OptionalField::Route | OptionalField::Method | OptionalField::Request | OptionalField::OtherApp => {
                 match cell {
                     Cow::Borrowed(bytes) => self.set_text(field, text(bytes)),
@@ -245,8 +293,8 @@ impl<'a> Optional<'a> {
         match field {
             OptionalField::Route => self.route = Cow::Borrowed(""),
             OptionalField::Method => self.method = Cow::Borrowed(""),
-            OptionalField::Status => self.status = None,
-            OptionalField::Error => (self.has_failed, self.is_error_empty) = (None, false),
+            OptionalField::Status => self.evidence.status = Status::Missing,
+            OptionalField::Error => (self.evidence.has_error, self.evidence.is_error_empty) = (None, false),
             OptionalField::Weight => self.weight = None,
             _ => {}
         }
@@ -270,22 +318,6 @@ pub fn request_parts(request: &str) -> Option<(&str, &str)> {
     let rest = rest.strip_prefix(' ').filter(|rest| is_target(rest))?;
     let end = memchr::memrchr(b' ', rest.as_bytes()).filter(|space| rest[*space..].starts_with(" HTTP/"));
     Some((method, &rest[..end.unwrap_or(rest.len())]))
-}
-
-/// Reads the text of an [`OptionalField::Success`]. A spreadsheet saves booleans in upper case, and in its own language.
-#[inline]
-fn has_succeeded(text: &[u8]) -> Option<bool> {
-    let is_any = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
-    if text == b"true" || is_any(&["true", "ok", "success", "1", "t", "yes", "wahr", "vrai", "verdadero"]) {
-        return Some(true);
-    }
-    is_any(&["false", "ko", "failure", "0", "f", "no", "falsch", "faux", "falso"]).then_some(false)
-}
-
-/// Reads the text of an `error` that is not empty. Spreadsheets, databases and loggers spell false and null in many ways.
-fn has_failed(text: &[u8]) -> Option<bool> {
-    let is_any = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
-    (!is_any(&["null", "none", "nil", "<nil>", r"\N", "-"])).then(|| !is_any(&["false", "f", "no", "0", "0.0"]))
 }
 
 /// The value of one or more digits. It saturates.

@@ -1,6 +1,7 @@
-//! All that a user says about an input: the [`Mapping`], the format of a log, and the routes to leave out.
+//! All that a user says about an input: the [`Mapping`], the format of a log, the records to leave out, and further failures.
 
 use crate::mapping::Mapping;
+use crate::outcome::{ErrorStatuses, is_missing};
 use hourmark_model::domain::{EventTime, ROUTE_BYTES_MAX, Route};
 use std::fmt;
 use std::str::FromStr;
@@ -21,6 +22,10 @@ pub struct Options {
     pub status: Option<String>,
     /// The routes whose requests are left out.
     pub exclude: Vec<RoutePattern>,
+    /// The condition that a record must meet to be read.
+    pub filter: Option<FieldFilter>,
+    /// Further statuses that are failures.
+    pub error_statuses: ErrorStatuses,
 }
 
 impl Options {
@@ -30,6 +35,8 @@ impl Options {
             && [&self.log_format, &self.route, &self.status].iter().all(|text| text.is_none())
             && self.start.is_none()
             && self.exclude.is_empty()
+            && self.filter.is_none()
+            && self.error_statuses.is_empty()
     }
 }
 
@@ -55,14 +62,62 @@ impl RoutePattern {
     /// Like [`RoutePattern::matches`] for a result of [`Route::write_name`].
     pub(crate) fn matches_name(&self, name: &str) -> bool {
         let text = if after_method(&self.0).is_some() { name } else { after_method(name).unwrap_or(name) };
-        let mut parts = self.0.split('*');
-        let Some(rest) = text.strip_prefix(parts.next().unwrap_or_default()).filter(|_| !name.is_empty()) else {
-            return false;
-        };
-        let Some(last) = parts.next_back() else { return rest.is_empty() };
-        let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
-        rest.is_some_and(|rest| rest.ends_with(last))
+        !name.is_empty() && matches_wildcards(&self.0, text)
     }
+}
+
+/// A condition on one field of a record: `FIELD=VALUE` or `FIELD!=VALUE`. In the value, `*` matches any text, and `|` separates choices.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FieldFilter {
+    pub(crate) field: String,
+    patterns: String,
+    is_negated: bool,
+}
+
+impl FieldFilter {
+    /// Returns the name of the field.
+    pub fn field(&self) -> &str {
+        &self.field
+    }
+
+    /// A `*` alone asks whether the record has the field.
+    pub(crate) fn matches(&self, value: &str) -> bool {
+        let matches = |pattern: &str| {
+            if pattern == "*" { !is_missing(value.as_bytes()) } else { matches_wildcards(pattern, value) }
+        };
+        self.patterns.split('|').any(matches) != self.is_negated
+    }
+}
+
+impl FromStr for FieldFilter {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<FieldFilter, Self::Err> {
+        const BYTES_MAX: usize = 256;
+        const EXPECTED: &str =
+            "expected FIELD=VALUE or FIELD!=VALUE in up to 256 bytes, such as msg=request or status=*";
+        let (field, patterns) = text.split_once('=').ok_or(EXPECTED)?;
+        let (field, is_negated) = field.strip_suffix('!').map_or((field, false), |field| (field, true));
+        if field.trim().is_empty() || patterns.trim().is_empty() || patterns.starts_with('=') || text.len() > BYTES_MAX
+        {
+            return Err(EXPECTED);
+        }
+        Ok(FieldFilter { field: field.trim().to_owned(), patterns: patterns.trim().to_owned(), is_negated })
+    }
+}
+
+impl fmt::Display for FieldFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}={}", self.field, if self.is_negated { "!" } else { "" }, self.patterns)
+    }
+}
+
+fn matches_wildcards(pattern: &str, text: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let Some(rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };
+    let Some(last) = parts.next_back() else { return rest.is_empty() };
+    let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
+    rest.is_some_and(|rest| rest.ends_with(last))
 }
 
 /// The text after a method in upper case and a space.

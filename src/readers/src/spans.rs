@@ -4,24 +4,23 @@
 //! the older names of OpenTelemetry's semantic conventions are known, as are the tags of OpenTracing and Zipkin.
 
 /// The JSON scanner of the trace file readers, for protocols that carry the same documents.
-pub use crate::formats::objects::{elements, entries, scalar};
+pub use crate::json::scalar;
+pub use crate::json_members::{elements, entries};
 
+use crate::left_out::LeftOut;
 use crate::options::RoutePattern;
+use crate::outcome::{Status, Statuses, grpc_has_failed, grpc_number_has_failed, span_has_failed};
 use hourmark_model::domain::{RouteKind, RouteTemplates, UNMATCHED};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The app of spans whose service has no name, as in OpenTelemetry's SDKs.
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
 
-/// The gRPC codes that are a server's failure. The others blame the client, like HTTP's 4xx.
-const GRPC_FAILURES: [[&str; 2]; 6] = [
-    ["2", "UNKNOWN"],
-    ["4", "DEADLINE_EXCEEDED"],
-    ["12", "UNIMPLEMENTED"],
-    ["13", "INTERNAL"],
-    ["14", "UNAVAILABLE"],
-    ["15", "DATA_LOSS"],
-];
+/// With this status, a request lasts as long as its WebSocket connection.
+pub const SWITCHING_PROTOCOLS: u64 = 101;
+
+/// The names of the kinds of spans, in the order of their numbers in OTLP.
+const KIND_NAMES: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 
 /// The kind of a span, as far as it matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,13 +43,17 @@ impl Kind {
         }
     }
 
-    /// Returns the kind with this name in OTLP, Zipkin or Jaeger.
+    /// Returns the kind with this name in any format, or with this text of a number.
     pub fn from_name(name: &str) -> Kind {
-        match name {
-            "SPAN_KIND_SERVER" | "SERVER" | "server" => Kind::Server,
-            "SPAN_KIND_CONSUMER" | "CONSUMER" | "consumer" => Kind::Consumer,
-            _ => Kind::Other,
-        }
+        Kind::parse(name).unwrap_or(Kind::Other)
+    }
+
+    /// Like [`Kind::from_name`], but `None` for a text that is no kind.
+    pub(crate) fn parse(text: &str) -> Option<Kind> {
+        let name = text.trim_start_matches("SPAN_KIND_").trim_start_matches("SpanKind.");
+        let number = name.parse().ok().filter(|number| *number < KIND_NAMES.len());
+        let number = number.or_else(|| KIND_NAMES.iter().position(|known| name.eq_ignore_ascii_case(known)))?;
+        Some(Kind::from_number(number as u64))
     }
 
     /// Returns whether such a span in a file is a request. All other spans are parts of requests, and would count them several times.
@@ -69,6 +72,57 @@ pub fn server_key(service: &str, trace_id: &[u8], span_id: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (service, trace_id, span_id).hash(&mut hasher);
     hasher.finish()
+}
+
+/// Links two spans of one service that describe the same request, so that only one of them counts.
+///
+/// Of two server spans, the outer one counts. Of two consumer spans, the inner one does, because the outer one receives the messages.
+#[derive(Debug, Clone, Copy)]
+pub struct Nesting {
+    /// The span replaces those that have this key as `replaced_by`.
+    pub replaces: Option<u64>,
+    /// The span is left out if another one has this key as `replaces`.
+    pub replaced_by: Option<u64>,
+    /// Why it is left out then.
+    pub reason: LeftOut,
+}
+
+impl Nesting {
+    /// Returns the keys of a span, from the IDs of its trace, itself and its parent. `replaces` does not depend on the attributes.
+    pub fn of(
+        kind: Kind,
+        service: &str,
+        [trace, own, parent]: [&[u8]; 3],
+        attributes: &Attributes<'_>,
+    ) -> Option<Nesting> {
+        if kind == Kind::Other || own.is_empty() {
+            return None;
+        }
+        let parent = (!parent.is_empty() && parent != own).then(|| server_key(service, trace, parent));
+        let own = server_key(service, trace, own);
+        Some(match kind {
+            Kind::Server => Nesting { replaces: Some(own), replaced_by: parent, reason: LeftOut::NestedSpan },
+            // Inverting the keys keeps them apart from those of server spans.
+            _ => Nesting {
+                replaces: parent.map(|key| !key),
+                replaced_by: attributes.operation.is_empty().then_some(!own),
+                reason: LeftOut::QueuePoll,
+            },
+        })
+    }
+}
+
+/// Returns whether a span only waits for messages. The instrumentation of confluent-kafka gives such a span nothing but a name.
+pub fn is_queue_poll(kind: Kind, name: &str, attributes: &Attributes<'_>) -> bool {
+    match attributes.operation {
+        "" => kind == Kind::Consumer && name == "recv" && attributes.destination.is_empty(),
+        operation => operation == "receive",
+    }
+}
+
+/// Returns whether the status code of a span, as a name or a number, means an error.
+pub fn is_error_status(code: &str) -> bool {
+    span_has_failed(code.as_bytes()) == Some(true)
 }
 
 /// Returns whether one of the patterns matches a request. `name` is a buffer for the name of its route.
@@ -102,6 +156,7 @@ pub struct Attributes<'a> {
     rpc_method: &'a str,
     destination_template: &'a str,
     destination: &'a str,
+    operation: &'a str,
     status: Option<u64>,
     has_failed: bool,
 }
@@ -137,12 +192,13 @@ impl<'a> Attributes<'a> {
             "rpc.method" => self.rpc_method = value,
             "messaging.destination.template" => self.destination_template = value,
             "messaging.destination.name" | "messaging.destination" => self.destination = value,
+            "messaging.operation.type" | "messaging.operation" => self.operation = value,
             "error.type" => self.has_failed |= !value.is_empty(),
             // Zipkin's tag has the message, which may be empty.
             "error" => self.has_failed |= value != "false",
-            "otel.status_code" => self.has_failed |= value == "ERROR",
+            "otel.status_code" => self.has_failed |= is_error_status(value),
             "rpc.grpc.status_code" | "rpc.status_code" | "rpc.response.status_code" => {
-                self.has_failed |= GRPC_FAILURES.as_flattened().contains(&value);
+                self.has_failed |= grpc_has_failed(value.as_bytes()) == Some(true);
             }
             _ => {
                 if let Ok(number) = value.parse() {
@@ -158,7 +214,7 @@ impl<'a> Attributes<'a> {
             "http.response.status_code" | "http.status_code" => self.status = Some(value),
             "error.type" | "error" => self.has_failed = true,
             "rpc.grpc.status_code" | "rpc.status_code" | "rpc.response.status_code" => {
-                self.has_failed |= GRPC_FAILURES.iter().any(|[number, _]| number.parse() == Ok(value));
+                self.has_failed |= grpc_number_has_failed(value) == Some(true);
             }
             _ => {}
         }
@@ -197,7 +253,8 @@ impl<'a> Attributes<'a> {
             kind = template.map_or(RouteKind::Raw, |_| RouteKind::Template);
             [template.or(first(&[self.destination])).unwrap_or(span_name), "", ""]
         };
-        let has_failed = self.has_failed || self.status.is_some_and(|status| status >= 500);
+        let has_failed = self.has_failed
+            || self.status.is_some_and(|status| Status::Number(status).has_failed(Statuses::Http) == Some(true));
         (Request { method, route, status: self.status, has_failed }, kind)
     }
 }

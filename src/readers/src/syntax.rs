@@ -38,6 +38,9 @@ fn cause(error: &serde_json::Error, text: &[u8], at: usize) -> String {
     match text.get(at) {
         _ if error.is_eof() => "the text ends in the middle of a value",
         _ if matches!(&word[..], b"nan" | b"inf" | b"infinity") => "NaN and Infinity are not allowed",
+        Some(b'x') if said == "invalid escape" => {
+            r"\x is not an escape of JSON; in nginx, add escape=json to the log_format"
+        }
         Some(b'\'') => "strings need double quotes",
         Some(b'{') if said == "trailing characters" => {
             "found a second object; send one object per line as application/x-ndjson"

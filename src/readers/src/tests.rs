@@ -5,6 +5,7 @@ mod cost;
 mod json;
 mod logs;
 mod optional;
+mod requests;
 mod tables;
 
 use super::*;
@@ -34,12 +35,15 @@ fn given<'a>(options: &'a str, name: &str) -> Option<&'a str> {
     options.split(' ').find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Like [`mapping`], with `start` in ms since 1970, `route` and `exclude`.
+/// Like [`mapping`], with `start` in ms since 1970, `route`, `status`, `errors`, `where` and `exclude`.
 fn all_options(options: &str) -> Options {
     Options {
         start: given(options, "start").map(|ms| EventTime(ms.parse().unwrap())),
         route: given(options, "route").map(str::to_owned),
         exclude: given(options, "exclude").map(|pattern| pattern.parse().unwrap()).into_iter().collect(),
+        status: given(options, "status").map(str::to_owned),
+        filter: given(options, "where").map(|text| text.parse().unwrap()),
+        error_statuses: given(options, "errors").map(|text| text.parse().unwrap()).unwrap_or_default(),
         ..Options::from(mapping(options))
     }
 }

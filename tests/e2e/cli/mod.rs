@@ -5,6 +5,7 @@ mod fake;
 mod help;
 mod nodes;
 mod query;
+mod regressions;
 mod report;
 mod send;
 mod status;

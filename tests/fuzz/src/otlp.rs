@@ -13,6 +13,7 @@ pub fn check(body: &[u8]) {
     }
     let other_rules = Rules {
         weights: Some(true),
+        error_statuses: "4xx".parse().expect("a class"),
         app: "{deployment.environment.name}/{service.name}".parse().expect("a template"),
         exclude: vec!["/health*".parse().expect("a pattern")],
     };

@@ -34,6 +34,8 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "decimal" => options.mapping.decimal = Some(parse(name, value)?),
             "route_field" => options.route = Some(value.clone()),
             "status_field" => options.status = Some(value.clone()),
+            "error_status" => options.error_statuses = parse(name, value)?,
+            "where" => options.filter = Some(parse(name, value)?),
             "weight_field" => weight_field = Some(value.as_str()),
             _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
         }

@@ -2,7 +2,7 @@
 
 use crate::records::Record;
 use hourmark_model::domain::APP_ID_BYTES_MAX;
-use hourmark_readers::{Field, Layout, Options};
+use hourmark_readers::{Field, FieldFilter, Layout, Options};
 use memchr::memmem::Finder;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -52,12 +52,14 @@ impl Mapper {
         // The readers make a layout from an input. Real records would make it depend on which of them come first.
         let (date, clock) = time.split_once('+').map_or((time.as_str(), None), |(date, clock)| (date, Some(clock)));
         let fields = [
+            (options.filter.as_ref().map(FieldFilter::field), ""),
             (app.as_deref(), "app"),
             (Some(date), if clock.is_some() { "2026-01-01" } else { "2026-01-01T00:00:00Z" }),
             (clock, "00:00:00Z"),
             (Some(value.as_str()), "1"),
             (options.route.as_deref(), "route"),
-            (options.status.as_deref(), "200"),
+            // An HTTP status here would be taken as evidence that 0 means no response.
+            (options.status.as_deref(), "0"),
         ];
         let example: Map<String, Value> =
             fields.into_iter().filter_map(|(name, text)| Some((name?.to_owned(), Value::from(text)))).collect();

@@ -6,14 +6,28 @@ use std::borrow::Cow;
 pub type Cell<'a> = Cow<'a, [u8]>;
 
 /// The fields of a record that matter, by the constants below.
-pub type Cells<'a> = [Cell<'a>; 5];
+pub type Cells<'a> = [Cell<'a>; CELLS];
 pub const APP: usize = 0;
 pub const TIME: usize = 1;
 /// The time of day, where [`TIME`] has the date alone.
 pub const CLOCK: usize = 2;
 pub const VALUE: usize = 3;
-/// What tells requests from other records.
+/// What tells requests from other records, see [`KindField`].
 pub const KIND: usize = 4;
+/// The field of the user's [filter](crate::Options::filter).
+pub const FILTER: usize = 5;
+pub const CELLS: usize = 6;
+
+/// What the cell [`KIND`] has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KindField {
+    /// The name of a metric. Only these metrics are about requests.
+    Metric(&'static [&'static str]),
+    /// The label of a JMeter sample.
+    Label,
+    Logger,
+    SpanKind,
+}
 
 /// A user's text for a message: in quotes, without control characters, and not too long.
 pub fn shown(text: &str) -> String {

@@ -3,7 +3,7 @@
 use super::date;
 use super::number::NumberError;
 use super::number::{self, Marks};
-use super::record::{APP, CLOCK, Cells, KIND, TIME, VALUE, shown};
+use super::record::{APP, CELLS, CLOCK, Cells, KIND, KindField, TIME, VALUE, shown};
 use super::time::TimeError;
 use super::time::{LastDay, Times};
 use crate::detect::columns::Choice;
@@ -40,13 +40,15 @@ impl Detail {
 #[derive(Debug, Clone)]
 pub struct Rules {
     /// The names of the fields, by the places of their cells.
-    pub names: [String; 5],
+    pub names: [String; CELLS],
     pub fixed_app: Option<String>,
     /// The values of [`KIND`] that make a record a request; empty if all are.
     pub kinds: &'static [&'static str],
     pub times: Times,
     pub marks: Marks,
     unit: Option<Unit>,
+    /// See [`Choice::is_value_end`].
+    is_value_end: bool,
     /// The start and the unit of times that are offsets.
     offsets: Option<(EventTime, Unit)>,
     option_style: OptionStyle,
@@ -58,7 +60,8 @@ impl Rules {
         Rules {
             names: choice.names.clone(),
             fixed_app: mapping.fixed_app.clone(),
-            kinds: choice.kinds,
+            kinds: if let Some(KindField::Metric(metrics)) = choice.kind { metrics } else { &[] },
+            is_value_end: choice.is_value_end,
             times: Times { zone: mapping.timezone.clone(), order: mapping.date_order, may_be_rounded: false },
             marks: mapping.decimal.map_or(Marks::PointAssumed, Marks::Known),
             unit: choice.unit,
@@ -101,8 +104,25 @@ impl Rules {
             None => self.times.read(&time_of(cells), last_day),
         };
         let time = time.map_err(|error| self.time_error(cells, error, detail))?;
-        let value = number::response_time(&cells[VALUE], self.unit, self.marks);
+        let value = match self.is_value_end {
+            true => self.until_end(cells, time),
+            false => number::response_time(&cells[VALUE], self.unit, self.marks),
+        };
         Ok((time, value.map_err(|error| self.value_error(&cells[VALUE], error, detail))?))
+    }
+
+    /// Timestamps in nanoseconds keep all their digits, and others their milliseconds.
+    fn until_end(&self, cells: &Cells<'_>, start: EventTime) -> Result<ResponseTime, NumberError> {
+        let end = self.times.read(&cells[VALUE], &mut None).map_err(|_| NumberError::NoNumber)?;
+        let ns = |cell: &[u8], time: EventTime| {
+            text(cell).parse().ok().filter(|ns: &u64| ns / NS_PER_MS == time.0).unwrap_or(time.0 * NS_PER_MS)
+        };
+        let elapsed = ns(&cells[VALUE], end)
+            .checked_sub(ns(&cells[TIME], start))
+            .ok_or(NumberError::Invalid(Reason::Negative))?;
+        Some(ResponseTime(elapsed))
+            .filter(|elapsed| *elapsed <= ResponseTime::MAX)
+            .ok_or(NumberError::Invalid(Reason::ResponseTimeOutOfRange))
     }
 
     fn after_start(&self, offset: &[u8], start: EventTime, unit: Unit) -> Result<EventTime, TimeError> {
@@ -165,7 +185,11 @@ impl Rules {
         let order = self.times.order.map_or(String::new(), |order| format!(" as {order}"));
         let zone = self.times.zone.as_ref().map_or(String::new(), |zone| format!(" in {zone}"));
         let start = self.offsets.map_or(String::new(), |(start, unit)| format!(" in {unit} after {start}"));
-        let unit = self.unit.map_or(" in the unit of each value".to_owned(), |unit| format!(" in {unit}"));
+        let unit = match self.unit {
+            _ if self.is_value_end => format!(" minus {}", names[TIME]),
+            Some(unit) => format!(" in {unit}"),
+            None => " in the unit of each value".to_owned(),
+        };
         let comma = if self.marks == Marks::Known(DecimalMark::Comma) { " with decimal commas" } else { "" };
         let only = match self.kinds {
             [] => String::new(),

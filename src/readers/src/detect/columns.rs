@@ -1,15 +1,15 @@
 //! Chooses the fields of an event: those that the user names, those of a known tool, or by their names and values.
 
-use super::tools::{
-    APP_NAMES, METHOD_NAMES, Numbers, ROUTE_NAMES, STATUS_NAMES, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS,
-    WEIGHT_NAMES, WRAPPERS,
-};
+mod optional;
+
+use super::tools::{APP_NAMES, Numbers, TIME_NAMES, TOOLS, Tool, VALUE_NAMES, VALUE_WORDS, WRAPPERS};
 use crate::cells::number::{Marks, has_unit, response_time};
-use crate::cells::record::{APP, CLOCK, KIND, TIME, VALUE, shown};
+use crate::cells::record::{APP, CELLS, CLOCK, FILTER, KIND, KindField, TIME, VALUE, shown};
 use crate::cells::time::looks_like_time;
 use crate::mapping::{Mapping, OptionStyle, Unit};
-use crate::optional::{OptionalField, request_parts};
+use crate::optional::OptionalField;
 use crate::options::Options;
+use crate::outcome::Statuses;
 
 /// Fields of a record that are looked at.
 pub const COLUMNS_MAX: usize = 2048;
@@ -37,13 +37,26 @@ pub struct Choice {
     /// The program that has written the input, if it is known.
     pub tool: Option<&'static str>,
     /// The number of the column for each of the [cells](crate::cells::record::Cells).
-    pub columns: [Option<usize>; 5],
+    pub columns: [Option<usize>; CELLS],
     /// Their names, fit for messages.
-    pub names: [String; 5],
+    pub names: [String; CELLS],
     /// `None` if each value names its own.
     pub unit: Option<Unit>,
-    /// See [`Tool::only`].
-    pub kinds: &'static [&'static str],
+    /// Whether the response time is the time from the timestamp until another one.
+    pub is_value_end: bool,
+    /// What the cell [`KIND`] has.
+    pub kind: Option<KindField>,
+    /// What the statuses are; `None` if the format is not known.
+    pub statuses: Option<Statuses>,
+    /// The names of the fields with the status and the route, fit for messages.
+    pub status_name: Option<String>,
+    pub route_name: Option<String>,
+    /// Whether a record without a method, a path and a response is a TCP connection.
+    pub has_connections: bool,
+    /// See [`Tool::omits_failures`].
+    pub omits_failures: bool,
+    /// See [`Tool::caveat`].
+    pub caveat: Option<&'static str>,
     /// Whether the response time was chosen by a part of its name alone.
     pub is_vague: bool,
     /// The optional fields and the numbers of their columns. A column may also be one of `columns`.
@@ -65,6 +78,11 @@ pub struct Choice {
 }
 
 impl Choice {
+    /// Turns off the rules that guess from the names of fields, for a format that defines its records.
+    pub fn defined_as(self, statuses: Statuses) -> Choice {
+        Choice { statuses: Some(statuses), kind: None, has_messages: false, ..self }
+    }
+
     /// For records that name their fields: adds the optional fields that only later records may have, such as `error`, to `columns` and
     /// to [`Choice::optional`].
     pub fn add_unseen(&mut self, columns: &mut Vec<Column>) {
@@ -82,10 +100,17 @@ pub type AmbiguousColumns = (&'static str, String);
 pub fn tool_of(columns: &[Column]) -> Option<&'static Tool<'static>> {
     let has = |name: &&str| name.is_empty() || columns.iter().any(|column| column.name == *name);
     let has_fraction = |name: &str| columns.iter().any(|column| column.name == name && column.sample.contains('.'));
+    let is_precise = |name: &str| columns.iter().any(|column| column.name == name && has_subseconds(&column.sample));
     TOOLS.iter().find(|tool| {
         tool.signs.iter().chain([&tool.time, &tool.value]).all(has)
             && !(tool.numbers == Numbers::Whole && has_fraction(tool.value))
+            && (tool.numbers != Numbers::EndTimes || is_precise(tool.time) || is_precise(tool.value))
     })
+}
+
+/// Whether a timestamp has a fraction, or digits other than 0 after the ten of a Unix time in seconds.
+fn has_subseconds(time: &str) -> bool {
+    time.contains('.') || (time.parse::<u64>().is_ok() && time.trim_end_matches('0').len() > 10)
 }
 
 /// Chooses the fields. The error says what is missing, and how to give it.
@@ -93,8 +118,7 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     let mapping = &options.mapping;
     let fields = Fields { columns, keys: columns.iter().map(|column| Key::of(&column.name)).collect(), mapping };
     let of_tool = |name: &str| columns.iter().position(|column| column.name == name && !name.is_empty());
-    let mut chosen = [None; 5];
-    chosen[KIND] = tool.and_then(|tool| of_tool(tool.only?.0));
+    let mut chosen = [None; CELLS];
     chosen[VALUE] = fields.named(&mapping.value, "value")?;
     chosen[APP] = fields.named(&mapping.app, "app")?;
     (chosen[TIME], chosen[CLOCK]) = match (&mapping.time, tool.and_then(|tool| of_tool(tool.time))) {
@@ -112,25 +136,39 @@ pub fn choose(columns: &[Column], tool: Option<&Tool<'_>>, options: &Options) ->
     let value = fields.check(&chosen)?;
     let unit_of_tool = tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.unit);
     let unit = mapping.unit.or(unit_of_tool).or(fields.keys[value].unit);
-    let names = chosen.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
-    if unit.is_none() && !has_unit(&columns[value].sample) {
-        return Err(unknown_unit(&names[VALUE], &columns[value].sample, mapping.voice));
+    let is_value_end = tool.is_some_and(|tool| {
+        tool.numbers == Numbers::EndTimes && [chosen[TIME], chosen[VALUE]] == [tool.time, tool.value].map(of_tool)
+    });
+    if unit.is_none() && !is_value_end && !has_unit(&columns[value].sample) {
+        return Err(unknown_unit(&fit_name(&columns[value].name), &columns[value].sample, mapping.voice));
     }
     let is_unit_of_tool = mapping.unit.is_none() && unit_of_tool.is_some();
     let mut choice = Choice {
         tool: tool.map(|tool| tool.name),
         columns: chosen,
-        kinds: tool.and_then(|tool| tool.only).map_or(&[][..], |(_, kinds)| kinds),
+        is_value_end,
+        statuses: tool.map(|_| Statuses::Http),
+        omits_failures: tool.is_some_and(|tool| tool.omits_failures),
+        caveat: tool.filter(|tool| tool.value == columns[value].name).and_then(|tool| tool.caveat),
         is_vague: vague.is_some(),
         needs_fractions: is_unit_of_tool && tool.is_some_and(|tool| tool.numbers == Numbers::Fractions),
         is_load_test: tool.is_some_and(|tool| tool.is_load_test),
-        has_messages: tool.is_some_and(|tool| tool.has_messages),
+        has_messages: tool.is_some_and(|tool| tool.has_messages) || fields.has_messages(),
         offset_unit: chosen[TIME].map_or(Ok(None), |time| fields.offset_unit(time, tool, options))?,
-        names,
         unit,
         ..Choice::default()
     };
     fields.choose_optional(&mut choice, tool, options)?;
+    // These two may also be any other field, so they are chosen last.
+    let filter = fields.named(&options.filter.as_ref().map(|filter| filter.field.clone()), "where")?;
+    let kind = match tool.and_then(|tool| tool.kind) {
+        Some((name, kind)) => of_tool(name).zip(Some(kind)),
+        // The user's condition replaces the rules for its field.
+        None => fields.kind(&chosen).filter(|(column, _)| Some(*column) != filter),
+    };
+    choice.columns[FILTER] = filter;
+    (choice.columns[KIND], choice.kind) = kind.unzip();
+    choice.names = choice.columns.map(|column| column.map_or(String::new(), |column| fit_name(&columns[column].name)));
     Ok(choice)
 }
 
@@ -147,15 +185,6 @@ pub fn unknown_unit(name: &str, sample: &str, option_style: OptionStyle) -> Stri
         false => format!("{} is {}", shown(sample), readings.join(", ")),
     };
     format!("the unit of {name} is unknown ({example}); pass {}", option_style.option("unit", "s|ms|us|ns"))
-}
-
-/// What a field tells about a request. Only one field is read for each.
-fn purpose(field: OptionalField) -> OptionalField {
-    match field {
-        OptionalField::Request => OptionalField::Route,
-        OptionalField::Exception => OptionalField::Error,
-        other => other,
-    }
 }
 
 /// Whether headers have such a name.
@@ -214,7 +243,7 @@ struct Fields<'a> {
     mapping: &'a Mapping,
 }
 
-type Chosen = [Option<usize>; 5];
+type Chosen = [Option<usize>; CELLS];
 
 impl Fields<'_> {
     /// The column that the user names: exactly, in another case, or by its number from 1.
@@ -299,9 +328,22 @@ impl Fields<'_> {
     fn value(&self, chosen: &Chosen) -> Option<usize> {
         self.likeliest(VALUE_NAMES, chosen, |column| {
             let sample = &self.columns[column].sample;
+            if self.is_part_of_duration(column) {
+                return false;
+            }
             // A duration of .NET looks like a time of day, so only its name can tell.
             !sample.contains(':') || (!["time", "value"].contains(&self.keys[column].last.as_str()) && has_unit(sample))
         })
+    }
+
+    /// Whether a column has only the seconds or only the nanoseconds of a Protocol Buffers duration.
+    fn is_part_of_duration(&self, column: usize) -> bool {
+        let name = &self.columns[column].name;
+        let is_related = |whole: &str, other: &str| {
+            other != name && matches!(other.strip_prefix(whole), Some("" | ".seconds" | ".nanos"))
+        };
+        let whole = name.strip_suffix(".seconds").or(name.strip_suffix(".nanos"));
+        whole.is_some_and(|whole| self.columns.iter().any(|other| is_related(whole, &other.name)))
     }
 
     /// The unit of the times in this column, if they count from a start.
@@ -322,73 +364,6 @@ impl Fields<'_> {
         }
     }
 
-    /// Chooses the optional fields: those that the user names, those of the tool, those with the native names, then common names.
-    fn choose_optional(&self, choice: &mut Choice, tool: Option<&Tool<'_>>, options: &Options) -> Result<(), String> {
-        use OptionalField::{Error, Method, OtherApp, Request, Route, Status, Success, Weight};
-        let chosen = choice.columns;
-        let sample = |column: usize| self.columns[column].sample.as_str();
-        let exactly = |name: &str| self.columns.iter().rposition(|column| column.name == name);
-        // Loggers put the fields of a request into one object, as in `Properties.Elapsed` and `Properties.StatusCode`.
-        let object = |column: usize| self.columns[column].name.rsplit_once('.').map(|(object, _)| object);
-        let is_beside_value = |column: usize| chosen[VALUE].is_some_and(|value| object(value) == object(column));
-        let common = |names: &[&str], fits: &dyn Fn(&str) -> bool| {
-            let named = |name: &&str| self.free(&chosen).find(|at| self.keys[*at].whole == *name && fits(sample(*at)));
-            let beside = |name: &&str| {
-                self.free(&chosen).find(|at| self.keys[*at].last == *name && is_beside_value(*at) && fits(sample(*at)))
-            };
-            names.iter().find_map(named).or_else(|| names.iter().find_map(beside))
-        };
-        let is_request = |text: &str| request_parts(text).is_some();
-        let is_status = |text: &str| text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_digit());
-        let is_app_given = self.mapping.app.is_some() || self.mapping.fixed_app.is_some();
-        let of_tool = tool.map_or(&[][..], |tool| tool.optional).iter().copied();
-        let of_tool = of_tool.filter(|(field, _)| *field != OtherApp || !is_app_given);
-        let native = [(Route, "route"), (Method, "method"), (Status, "status"), (Error, "error")];
-        let free_native = native.map(|(field, name)| (field, exactly(name).filter(|at| !chosen.contains(&Some(*at)))));
-
-        let route = self.named(&options.route, "route-field")?;
-        let mut found = vec![
-            (if route.is_some_and(|route| is_request(sample(route))) { Request } else { Route }, route),
-            (Status, self.named(&options.status, "status-field")?),
-        ];
-        found.extend(of_tool.clone().map(|(field, name)| (field, exactly(name))));
-        // Loggers also use `status` for a level, such as "info", beside a field with the code.
-        let is_code = |(field, column): &(OptionalField, Option<usize>)| {
-            *field != Status
-                || column.is_some_and(|column| sample(column).starts_with(|first: char| first.is_ascii_digit()))
-        };
-        found.extend(free_native.into_iter().filter(is_code));
-        found.extend([
-            (Request, common(ROUTE_NAMES, &is_request)),
-            (Method, common(METHOD_NAMES, &|_| true)),
-            (Status, common(STATUS_NAMES, &is_status)),
-            (Success, common(&["success"], &|_| true)),
-        ]);
-        found.extend(free_native);
-        found.push((Status, common(STATUS_NAMES, &|_| true)));
-
-        let mut purposes = Vec::new();
-        for (field, column) in found {
-            let Some(column) = column else { continue };
-            if !purposes.contains(&purpose(field)) && choice.optional.iter().all(|(_, other)| *other != column) {
-                purposes.push(purpose(field));
-                choice.optional.push((field, column));
-            }
-        }
-        for (field, name) in of_tool.chain(native) {
-            if !purposes.contains(&purpose(field)) && exactly(name).is_none() {
-                purposes.push(purpose(field));
-                choice.unseen.push((field, name.to_owned()));
-            }
-        }
-        let weight = choice.optional.iter().find(|(field, _)| matches!(*field, Weight | OptionalField::Samples));
-        choice.weight_name = weight.map(|(_, column)| fit_name(&self.columns[*column].name));
-        let is_count = |text: &str| text.parse::<u32>().is_ok();
-        let unread = common(WEIGHT_NAMES, &is_count).filter(|_| tool.is_none());
-        choice.unread_weight = unread.map(|column| fit_name(&self.columns[column].name));
-        Ok(())
-    }
-
     /// The only column with a unit, if its name has a word for a response time, or nothing else: `timeout_ms` has a unit, too.
     fn vague_value(&self, chosen: &Chosen) -> Option<usize> {
         let names_unit = |column: &usize| {
@@ -396,6 +371,7 @@ impl Fields<'_> {
             self.keys[*column].unit.is_some()
                 && !name.starts_with(|first: char| first.is_ascii_digit())
                 && !looks_like_time(sample)
+                && !self.is_part_of_duration(*column)
         };
         only(self.free(chosen).filter(names_unit)).filter(|column| {
             let name = &self.keys[*column].whole;

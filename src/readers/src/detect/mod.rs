@@ -1,8 +1,11 @@
 //! Finds out from the head of an input what it is, and whether it can be read.
 
 pub mod columns;
+mod plan;
 pub mod tools;
 pub mod unsupported;
+
+pub use plan::{Plan, Records};
 
 use super::layout::{Encoded, Layout};
 use super::left_out::LeftOut;
@@ -16,13 +19,15 @@ use crate::formats::objects::Objects;
 use crate::formats::table::{CSV_NAME, HEADER_LINES_MAX};
 use crate::formats::wrappers::Wrapper;
 use crate::formats::{gatling, jmeter_xml, logs, objects, table};
+use crate::json_members::entries;
 use crate::ndjson::{LINE_BYTES_MAX, exact_line};
+use crate::outcome::Statuses;
 use crate::stages::encoding::{CarriageReturns, Utf16, text};
-use crate::stages::json_values::JsonValues;
-use crate::stages::{HELD_BYTES_MAX, Stage, Staged, output_start};
+use crate::stages::{HELD_BYTES_MAX, output_start};
 use crate::syntax::BYTE_ORDER_MARK;
 use columns::{AmbiguousColumns, Choice, choose, tool_of};
 use hourmark_model::domain::TimeLimits;
+use plan::Step;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -60,97 +65,6 @@ impl DetectError {
 
     fn unclear((name, why): AmbiguousColumns) -> DetectError {
         DetectError::new(&format!("{name}, but {why}"))
-    }
-}
-
-/// How an input is read. By default as the usual lines.
-#[derive(Debug, Clone, Default)]
-pub struct Plan {
-    steps: Vec<Step>,
-    /// The form of the lines that [`Plan::lines`] gives.
-    pub layout: Layout,
-    /// What people call the input; empty for the usual lines.
-    pub name: String,
-    /// Whether the head has an event. If not, more of a live input may lead to another plan.
-    pub has_event: bool,
-    /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
-    pub vague: Option<String>,
-}
-
-/// The whole records at the start of some lines.
-#[derive(Debug, Default)]
-pub struct Records {
-    /// One a line.
-    pub lines: Vec<u8>,
-    /// The bytes that they take in the input.
-    pub used: usize,
-    /// Whether a header with other columns follows them.
-    pub is_before_header: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
-    Utf16(Utf16),
-    CarriageReturns,
-    JsonValues { opens_envelopes: bool },
-    Document(Document),
-    Samples,
-    GatlingRecords,
-}
-
-impl Step {
-    fn stage(self) -> Box<dyn Stage> {
-        match self {
-            Step::Utf16(stage) => Box::new(stage),
-            Step::CarriageReturns => Box::new(CarriageReturns::default()),
-            Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),
-            Step::Document(document) => document.stage(),
-            Step::Samples => Box::new(jmeter_xml::Samples::default()),
-            Step::GatlingRecords => Box::new(gatling::Records::default()),
-        }
-    }
-}
-
-impl Plan {
-    /// The input, from its first byte, as one record a line.
-    pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
-        let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
-        let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
-        stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
-    }
-
-    /// Whether the input has one record a line as it is, so that it can be read from any of them on.
-    pub fn is_by_lines(&self) -> bool {
-        self.steps.is_empty()
-    }
-
-    /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
-    pub fn records(&self, input: &[u8], is_end: bool) -> Records {
-        let mut lines = Vec::new();
-        match self.layout.rows().map(|mut stage| stage.step(input, is_end, &mut lines)) {
-            Some(Ok(used)) => Records { lines, used, is_before_header: false },
-            Some(Err(_)) => {
-                let ends = memchr::memchr_iter(b'\n', input).take(memchr::memchr_iter(b'\n', &lines).count());
-                Records { used: ends.last().map_or(0, |end| end + 1), lines, is_before_header: true }
-            }
-            None => Records { lines: input.to_vec(), used: input.len(), is_before_header: false },
-        }
-    }
-
-    /// What is recognised, in words; `None` for the usual lines.
-    pub fn describe(&self) -> Option<String> {
-        let title = self.title(&self.name);
-        match self.layout.describe() {
-            Some(fields) => Some(format!("{title} ({fields})")),
-            None => (!self.steps.is_empty()).then_some(title),
-        }
-    }
-
-    /// The `name` of the format, followed by the encoding unless that is UTF-8.
-    fn title(&self, name: &str) -> String {
-        let name = if name.is_empty() { "NDJSON" } else { name };
-        let in_utf16 = if matches!(self.steps.first(), Some(Step::Utf16(_))) { " in UTF-16" } else { "" };
-        format!("{name}{in_utf16}")
     }
 }
 
@@ -427,7 +341,7 @@ impl<'a> Head<'a> {
     fn is_envelope(&self) -> bool {
         let Some(first) = self.lines().next().map(text) else { return true };
         let (mut has_list, mut others) = (false, 0);
-        objects::entries(&first, &mut |_, value| match value.strip_prefix('[').map(str::trim_start) {
+        entries(&first, &mut |_, value| match value.strip_prefix('[').map(str::trim_start) {
             Some(elements) if elements.starts_with('{') => has_list = true,
             _ => others += 1,
         });
@@ -489,7 +403,14 @@ impl<'a> Head<'a> {
                 .iter()
                 .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
             match choose(&columns, tool, self.options) {
-                Ok(choice) => return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name),
+                Ok(mut choice) => {
+                    // An option such as `exclude` must not change what native lines mean.
+                    if tool.is_none() && self.options.status.is_none() && self.lines().next().is_some_and(has_own_names)
+                    {
+                        choice = choice.defined_as(Statuses::Native);
+                    }
+                    return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name);
+                }
                 Err(_) if is_few && self.may_be_native() && are_own => {
                     return Ok(self.usual(name));
                 }
@@ -547,7 +468,8 @@ impl<'a> Head<'a> {
             } else {
                 "text in an unknown format"
             };
-            DetectError::new(&format!("{what}, starting with {first}; send JSON, CSV with a header, or an access log"))
+            let option = self.options.mapping.voice.option("log-format", "FORMAT");
+            DetectError::new(&format!("{what}, starting with {first}; send JSON, CSV with a header, or an access log. For another log, pass {option}"))
         }))
     }
 
@@ -570,9 +492,10 @@ impl<'a> Head<'a> {
         let records = plan.records(self.whole_lines(), true).lines;
         // Most inputs show an event in their first lines.
         let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
-        // A record that is left out shows the format as well as an event does.
-        let has_event =
-            |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| encoded.events > 0 || !left_out.is_empty();
+        // A record that is left out shows the format as well as an event does, unless it is only a message.
+        let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
+            encoded.events > 0 || left_out.keys().any(|kind| *kind != LeftOut::Message)
+        };
         plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
         if plan.has_event {
             return Ok(plan);

@@ -1,9 +1,10 @@
 //! The fields of the programs whose results are known by their names, and the names that other programs commonly use.
 
+use crate::cells::record::KindField;
 use crate::mapping::Unit;
 use crate::optional::OptionalField::{
-    self, Cluster, Error, Exception, Failures, Message, Method, OtherApp, Request, Route, Samples, Status, Success,
-    Weight,
+    self, Cluster, Error, Exception, Failures, GrpcStatus, Message, Method, OtherApp, Request, ResponseFlags, Route,
+    Samples, Status, Success, Thread, Upgrade, Weight,
 };
 
 /// What one program calls the parts of an event.
@@ -19,16 +20,20 @@ pub struct Tool<'a> {
     pub value: &'a str,
     pub unit: Option<Unit>,
     pub numbers: Numbers,
-    /// A field, and those of its values that make a record a request.
-    pub only: Option<(&'a str, &'static [&'static str])>,
+    /// The field that tells its requests from its other records.
+    pub kind: Option<(&'a str, KindField)>,
     /// Its optional fields, where they have other names or meanings than the common ones.
     pub optional: &'a [(OptionalField, &'a str)],
-    /// Whether it measures at the client. Status 0 then means that no response came, and status 101 is a handshake.
+    /// Whether it measures at the client. Status 101 is then a handshake.
     pub is_load_test: bool,
     /// Whether it logs other messages among its requests. They have no response time.
     pub has_messages: bool,
     /// The unit of its times, if they count from the start of the run.
     pub offset_unit: Option<Unit>,
+    /// Whether it writes no record for some failed requests.
+    pub omits_failures: bool,
+    /// What users must know about its numbers.
+    pub caveat: Option<&'static str>,
 }
 
 /// How a tool writes response times. Other programs use the same field names with other units, and differ in this.
@@ -39,9 +44,11 @@ pub enum Numbers {
     Whole,
     /// If no value has a fraction, the unit is unknown.
     Fractions,
+    /// As the time at which the request has ended. Timestamps in whole seconds are of no use for that.
+    EndTimes,
 }
 
-const K6_METRICS: &[&str] = &["http_req_duration", "grpc_req_duration"];
+const K6_METRICS: KindField = KindField::Metric(&["http_req_duration", "grpc_req_duration"]);
 const MS: Option<Unit> = Some(Unit::Milliseconds);
 const SECONDS: Option<Unit> = Some(Unit::Seconds);
 const NS: Option<Unit> = Some(Unit::Nanoseconds);
@@ -62,11 +69,13 @@ pub const fn tool<'a>(
         value,
         unit,
         numbers: Numbers::Any,
-        only: None,
+        kind: None,
         optional: &[],
         is_load_test: false,
         has_messages: false,
         offset_unit: None,
+        omits_failures: false,
+        caveat: None,
     }
 }
 
@@ -79,8 +88,8 @@ impl<'a> Tool<'a> {
         Tool { optional, is_load_test: true, ..self }
     }
 
-    const fn only(self, field: &'a str, kinds: &'static [&'static str]) -> Tool<'a> {
-        Tool { only: Some((field, kinds)), ..self }
+    const fn kind(self, field: &'a str, kind: KindField) -> Tool<'a> {
+        Tool { kind: Some((field, kind)), ..self }
     }
 
     const fn among_messages(self) -> Tool<'a> {
@@ -96,6 +105,18 @@ const fn nginx(signs: &'static [&'static str], time: &'static str) -> Tool<'stat
     tool("an nginx log", signs, &[], [time, "request_time"], SECONDS).writing(Numbers::Fractions)
 }
 
+const fn traefik(signs: &'static [&'static str], time: &'static str) -> Tool<'static> {
+    tool("a Traefik log", signs, &["ServiceName", "RouterName", "RequestHost"], [time, "Duration"], NS).with(&[
+        (Status, "DownstreamStatus"),
+        (OtherApp, "RequestHost"),
+        (Upgrade, "request_Upgrade"),
+    ])
+}
+
+const fn cloudflare(value: &'static str, unit: Option<Unit>) -> Tool<'static> {
+    tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", value], unit)
+}
+
 const SERILOG: &str = "a Serilog log";
 const LOCUST: &[(OptionalField, &str)] = &[(Route, "name"), (Method, "request_type"), (Exception, "exception")];
 const INSIGHTS: &[(OptionalField, &str)] = &[(Request, "name"), (Weight, "itemCount")];
@@ -105,13 +126,15 @@ const ECS: &[(OptionalField, &str)] = &[(Success, "event.outcome")];
 
 /// The first that fits is taken.
 pub const TOOLS: &[Tool<'static>] = &[
-    tool("JMeter", &[], &["label"], ["timeStamp", "elapsed"], MS).load_test(&[
+    tool("JMeter", &[], &["label"], ["timeStamp", "elapsed"], MS).kind("label", KindField::Label).load_test(&[
+        (Thread, "threadName"),
         (Message, "responseMessage"),
         (Request, "URL"),
         (Samples, "SampleCount"),
         (Failures, "ErrorCount"),
     ]),
-    tool("JMeter", &["lb"], &["lb"], ["ts", "t"], MS).load_test(&[
+    tool("JMeter", &["lb"], &["lb"], ["ts", "t"], MS).kind("lb", KindField::Label).load_test(&[
+        (Thread, "tn"),
         (Status, "rc"),
         (Success, "s"),
         (Message, "rm"),
@@ -120,10 +143,10 @@ pub const TOOLS: &[Tool<'static>] = &[
         (Failures, "ec"),
     ]),
     tool("k6", &["metric_name"], &["name", "url"], ["timestamp", "metric_value"], MS)
-        .only("metric_name", K6_METRICS)
+        .kind("metric_name", K6_METRICS)
         .load_test(&[(Route, "name"), (Success, "expected_response")]),
     tool("k6", &["metric", "type"], &["data.tags.name", "data.tags.url"], ["data.time", "data.value"], MS)
-        .only("metric", K6_METRICS)
+        .kind("metric", K6_METRICS)
         .load_test(&[
             (Route, "data.tags.name"),
             (Method, "data.tags.method"),
@@ -138,15 +161,25 @@ pub const TOOLS: &[Tool<'static>] = &[
         .load_test(&[(Route, "path"), (Success, "status")]),
     Tool {
         offset_unit: SECONDS,
+        omits_failures: true,
+        caveat: Some("hey omits requests without a response, so failures can be missing"),
         ..tool("hey", &["DNS+dialup"], &[], ["offset", "response-time"], SECONDS).load_test(&[])
     },
     tool("Vegeta", &["attack", "seq"], &[], ["timestamp", "latency"], NS)
         .load_test(&[(Status, "code"), (Request, "url")]),
-    tool("a Traefik log", &[], &["ServiceName", "RouterName", "RequestHost"], ["StartUTC", "Duration"], NS)
-        .with(&[(Status, "DownstreamStatus"), (OtherApp, "RequestHost")]),
-    tool("an Envoy log", &["response_flags"], &["authority", "upstream_cluster"], ["start_time", "duration"], MS)
-        .with(&[(Cluster, "upstream_cluster")]),
+    traefik(&[], "StartUTC"),
+    traefik(&[], "StartLocal"),
+    traefik(&["DownstreamStatus"], ""),
+    tool("an Envoy log", &["response_flags"], &["authority", "upstream_cluster"], ["start_time", "duration"], MS).with(
+        &[
+            (Cluster, "upstream_cluster"),
+            (Request, "path"),
+            (ResponseFlags, "response_flags"),
+            (GrpcStatus, "grpc_status"),
+        ],
+    ),
     tool("a Caddy log", &["request.host", "logger"], &["request.host"], ["ts", "duration"], SECONDS)
+        .with(&[(Upgrade, "request.headers.Upgrade")])
         .among_messages()
         .writing(Numbers::Fractions),
     nginx(&["remote_addr"], ""),
@@ -162,10 +195,14 @@ pub const TOOLS: &[Tool<'static>] = &[
     ),
     tool("a CloudFront log", &["x-edge-location"], &["x-host-header", "cs(Host)"], ["", "time-taken"], SECONDS),
     tool(IIS, &["s-ip"], W3C_APPS, ["", "time-taken"], MS).writing(Numbers::Whole).with(W3C),
-    tool("a W3C log", &["cs-uri-stem"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions).with(W3C),
-    tool("a W3C log", &["cs-uri"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions),
-    tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", "EdgeTimeToFirstByteMs"], MS),
-    tool("a Cloudflare log", &[], &["ClientRequestHost"], ["EdgeStartTimestamp", "OriginResponseDurationMs"], MS),
+    tool(W3C_LOG, &["cs-uri-stem"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions).with(W3C),
+    tool(W3C_LOG, &["cs-uri"], W3C_APPS, ["", "time-taken"], SECONDS).writing(Numbers::Fractions),
+    cloudflare("EdgeTimeToFirstByteMs", MS),
+    cloudflare("EdgeEndTimestamp", None).writing(Numbers::EndTimes),
+    Tool {
+        caveat: Some("that is only the origin's time, so cache hits count as 0 ms"),
+        ..cloudflare("OriginResponseDurationMs", MS)
+    },
     tool("Application Insights", &["itemCount", "resultCode"], &[], ["", "duration"], MS).with(INSIGHTS),
     tool("Application Insights", &["itemCount", "name", "success"], &[], ["", ""], None).with(INSIGHTS),
     tool("Application Insights", &["ItemCount", "ResultCode"], &[], ["TimeGenerated", "DurationMs"], MS)
@@ -178,7 +215,10 @@ pub const TOOLS: &[Tool<'static>] = &[
     tool("a Heroku router log", &["dyno", "connect"], &["host"], ["", "service"], None).with(&[(Error, "code")]),
 ];
 
-/// The name of the one tool that writes W3C logs in milliseconds.
+/// The name of a W3C log whose server is not known.
+pub const W3C_LOG: &str = "a W3C log";
+
+/// The name of the one tool that writes W3C logs in whole milliseconds.
 pub const IIS: &str = "an IIS log";
 
 /// Names of a field with a path, a URL or a request line, in lower case and without separators, the likeliest first.
@@ -239,6 +279,16 @@ pub const STATUS_NAMES: &[&str] = &[
     "edgeresponsestatus",
     "httprequeststatus",
 ];
+
+/// The same for a gRPC code.
+pub const GRPC_NAMES: &[&str] = &["grpcstatus", "grpccode", "grpcstatuscode", "grpcstatusnumber", "rpcgrpcstatuscode"];
+
+/// The same for the part of a program that has written a line.
+pub const LOGGER_NAMES: &[&str] = &["logger", "loggername", "loglogger", "sourcecontext"];
+
+/// The same for the level and the text of a log message. Serilog's `@mt` implies a level.
+pub const LEVEL_NAMES: &[&str] = &["level", "lvl", "levelname", "loglevel", "severity", "severitytext", "mt"];
+pub const MESSAGE_NAMES: &[&str] = &["message", "msg", "event", "body", "messagetemplate", "mt"];
 
 /// The same for the number of requests that a record may stand for.
 pub const WEIGHT_NAMES: &[&str] = &["samplerate", "sampleinterval", "samplecount", "itemcount", "count"];

@@ -1,7 +1,7 @@
 //! Gatling's `simulation.log`: lines with tabs, or the binary records of its newer versions.
 
 use crate::Reason;
-use crate::cells::record::{Cell, Cells};
+use crate::cells::record::{CELLS, Cell, Cells};
 use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::{Choice, Column};
 use crate::ndjson::LINE_BYTES_MAX;
@@ -26,7 +26,7 @@ const OTHER_RECORDS: [&[u8]; 5] = [b"RUN\t", b"USER\t", b"GROUP\t", b"ERROR\t", 
 /// The fields that are read from a log of lines.
 #[derive(Debug, Clone)]
 pub struct Lines {
-    columns: [Option<usize>; 5],
+    columns: [Option<usize>; CELLS],
     optional: Vec<(OptionalField, usize)>,
 }
 

@@ -2,6 +2,7 @@
 
 pub mod documents;
 pub mod gatling;
+pub mod jmeter_labels;
 pub mod jmeter_xml;
 pub mod logs;
 pub mod objects;

@@ -5,12 +5,12 @@
 
 use super::separators;
 use crate::Reason;
-use crate::cells::record::{Cell, Cells, TIME, VALUE, shown};
+use crate::cells::record::{CELLS, Cell, Cells, TIME, VALUE, shown};
 use crate::cells::rules::{Detail, RowError, time_of};
 use crate::cells::time::looks_like_time;
 use crate::detect::columns::{AmbiguousColumns, COLUMNS_MAX, Choice, Column, choose, is_usual_name, tool_of};
-use crate::detect::tools::{IIS, Tool};
-use crate::mapping::Mapping;
+use crate::detect::tools::{IIS, Numbers, Tool, W3C_LOG};
+use crate::mapping::{Mapping, Unit};
 use crate::ndjson::LINE_BYTES_MAX;
 use crate::optional::{Optional, OptionalField};
 use crate::options::Options;
@@ -139,8 +139,8 @@ impl Table {
         optional: &mut Optional<'a>,
     ) -> Result<Option<Cells<'a>>, RowError> {
         match self.quick_cells(line, optional) {
-            Some([app, time, clock, value, kind]) => {
-                Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into()]))
+            Some([app, time, clock, value, kind, filter]) => {
+                Ok(Some([app.into(), time.into(), clock.into(), value.into(), kind.into(), filter.into()]))
             }
             None => self.any_cells(line, detail, optional),
         }
@@ -148,8 +148,8 @@ impl Table {
 
     /// The cells of a row of the table's width that has a time. `None` leaves a row to [`Table::any_cells`].
     #[inline]
-    fn quick_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; 5]> {
-        let mut cells = [&line[..0]; 5];
+    fn quick_cells<'a>(&self, line: &'a [u8], optional: &mut Optional<'a>) -> Option<[&'a [u8]; CELLS]> {
+        let mut cells = [&line[..0]; CELLS];
         let mut is_escaped = false;
         let roles = &self.roles[..];
         let count = separators::split(line, self.separator, roles.len(), |column, cell| {
@@ -307,7 +307,7 @@ impl Table {
     /// What people call it.
     pub fn name(&self) -> &'static str {
         match self.separator {
-            _ if self.is_w3c => "a W3C log",
+            _ if self.is_w3c => W3C_LOG,
             b',' => CSV_NAME,
             b'\t' => "TSV",
             b';' => "semicolon-separated CSV",
@@ -361,6 +361,9 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
             }
             Err(why) => why,
         };
+        if table.separator == b'|' && is_log_line(&columns) {
+            continue;
+        }
         // Titles are padded to the width of the table, but name fewer columns.
         let named = if is_data { 0 } else { columns.iter().filter(|column| !column.name.is_empty()).count() };
         let rank = (named, usize::from(is_data) * table.width);
@@ -373,12 +376,40 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<(Table, Ch
     best.map(|(_, name, why)| Err((name, why)))
 }
 
-/// The tool that has written a table. In a W3C log, `#Software` may show that whole numbers are not the milliseconds of IIS.
+/// Whether a line that is no usable header has text around its time, or pairs, so that selecting its cells would not help.
+fn is_log_line(cells: &[Column]) -> bool {
+    let has_clock =
+        |text: &str| text.as_bytes().windows(5).any(|run| matches!(run, [b'0'..=b'9', b':', _, b'0'..=b'9', b':']));
+    cells.iter().any(|cell| {
+        (has_clock(&cell.name) && !looks_like_time(&cell.name)) || (cell.name.contains('=') && !cell.name.contains('?'))
+    })
+}
+
+/// The tool that has written a table. Servers use the same W3C field for seconds and milliseconds, so the unit needs evidence.
 fn writer_of(columns: &[Column], lines: &[&[u8]]) -> Option<Tool<'static>> {
     let tool = *tool_of(columns)?;
-    let software = lines.iter().find_map(|line| line.strip_prefix(b"#Software:")).map(text);
-    let is_other = software.is_some_and(|software| !software.contains("Microsoft") && !software.contains("IIS"));
-    Some(if tool.name == IIS && is_other { Tool { name: "a W3C log", unit: None, ..tool } } else { tool })
+    if ![IIS, W3C_LOG].contains(&tool.name) {
+        return Some(tool);
+    }
+    let directive = |name: &str| lines.iter().find_map(|line| line.strip_prefix(name.as_bytes())).map(text);
+    let has_three_decimals = columns
+        .iter()
+        .any(|column| column.name == tool.value && matches!(column.sample.as_bytes(), [.., b'.', _, _, _]));
+    let is_unit_proven = match directive("#Software:") {
+        None if directive("#Start-Date:").is_some() => {
+            return Some(Tool {
+                name: "an ASP.NET Core log",
+                unit: Some(Unit::Milliseconds),
+                numbers: Numbers::Any,
+                ..tool
+            });
+        }
+        software if tool.name == IIS => {
+            software.is_none_or(|software| software.contains("Microsoft") || software.contains("IIS"))
+        }
+        software => software.is_some_and(|software| software.contains("Tomcat")) || has_three_decimals,
+    };
+    Some(if is_unit_proven { tool } else { Tool { name: W3C_LOG, unit: None, ..tool } })
 }
 
 fn cells_of(line: &[u8], separator: u8) -> Vec<String> {

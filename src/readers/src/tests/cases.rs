@@ -5,22 +5,26 @@ use hourmark_model::domain::{OutcomeKind, ResponseTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-fn path(name: &str) -> PathBuf {
+pub fn path(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/formats").join(name)
 }
 
 /// What an input gives, in the words of the table.
 #[derive(Debug, Default, PartialEq)]
-struct Results {
+pub struct Results {
     /// The apps, then the records that are left out.
-    totals: Vec<String>,
+    pub totals: Vec<String>,
     routes: BTreeSet<String>,
     hours: BTreeSet<String>,
-    rejected: u64,
+    pub rejected: u64,
+    /// For each event, `+` for a success, `-` for a failure, or `?`.
+    pub outcomes: String,
+    /// Without those about left-out records.
+    pub warnings: Vec<String>,
 }
 
 /// The description and the results of an input, or the error.
-fn results(input: &[u8], options: &str) -> Result<(String, Results), String> {
+pub fn results(input: &[u8], options: &str) -> Result<(String, Results), String> {
     let plan = all_options(options).recognise(input, true).map_err(|error| error.message)?;
     let mut lines = Vec::new();
     plan.lines(input).read_to_end(&mut lines).map_err(|error| error.to_string())?;
@@ -33,6 +37,9 @@ fn results(input: &[u8], options: &str) -> Result<(String, Results), String> {
         *failed += weight * u64::from(event.details.outcome.kind() == Some(OutcomeKind::Error));
         *sum += weight * event.response_time.0;
         *max = event.response_time.0.max(*max);
+        results
+            .outcomes
+            .push(event.details.outcome.kind().map_or('?', |kind| if kind == OutcomeKind::Ok { '+' } else { '-' }));
         results.routes.insert(route.to_owned());
         results.hours.insert(event.time.to_string()[..13].to_owned());
     });
@@ -48,6 +55,7 @@ fn results(input: &[u8], options: &str) -> Result<(String, Results), String> {
     }
     results.totals.extend(left_out.iter().map(|(kind, count)| format!("left out {kind:?} {count}")));
     results.rejected = rejections.count;
+    results.warnings = rejections.warnings.into_iter().filter(|warning| !warning.contains("are left out")).collect();
     Ok((plan.describe().unwrap_or_default(), results))
 }
 
@@ -73,7 +81,11 @@ fn real_kinds_of_files_give_the_right_requests_or_a_clear_error() {
                 continue;
             }
         };
-        let totals = expected.iter().filter(|part| !part.starts_with("route ") && !part.starts_with("says "));
+        let totals =
+            expected.iter().filter(|part| ["route ", "says ", "warns "].iter().all(|start| !part.starts_with(start)));
+        let warned =
+            found.warnings.iter().zip(parts("warns ")).filter(|(warning, part)| warning.contains(part)).count();
+        assert_eq!([found.warnings.len(), parts("warns ").len()], [warned; 2], "{name}: {:?}", found.warnings);
         assert_eq!(found.totals, totals.cloned().collect::<Vec<_>>(), "{name}: {said}");
         assert_eq!((found.rejected, Vec::from_iter(found.hours)), (0, vec!["2026-12-22T20".to_owned()]), "{name}");
         assert!(parts("route ").iter().all(|route| found.routes.contains(route)), "{name}: {:?}", found.routes);

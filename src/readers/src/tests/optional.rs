@@ -41,11 +41,13 @@ fn json_has_the_same_optional_fields_under_native_and_other_names() {
         (r#""error":"""#, "||ok|1"),
         (r#""error":"","status":500"#, "|500|error|1"),
         (r#""error":null,"method":"GET""#, "|||1"),
-        (r#""route":7,"status":-1,"error":[1],"n":"five""#, "|||1"),
+        (r#""route":7,"status":-1,"error":[1],"n":"five""#, "||error|1"),
+        (r#""route":7,"status":-2,"error":[],"n":"five""#, "|||1"),
         (r#""error":1,"n":"5""#, "||error|5"),
         (r#""error":0,"status":500"#, "|500|ok|1"),
-        (r#""route":["/a"],"status":200.5,"error":{"status":500},"n":-5"#, "|||1"),
-        (r#""route":"/a","route":"/b","status":500,"status":"OK","n":2,"n":3"#, "/b|||3"),
+        (r#""route":["/a"],"status":200.5,"error":{"status":500},"n":-5"#, "||error|1"),
+        (r#""status":200.5,"error":{"code":0,"message":""}"#, "|||1"),
+        (r#""route":"/a","route":"/b","status":500,"status":"new","n":2,"n":3"#, "/b|||3"),
     ] {
         for required in [
             r#""app_id":"a","timestamp":1797970503,"response_time_ms":1"#,

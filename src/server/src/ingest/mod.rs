@@ -75,6 +75,8 @@ struct Api;
         ("value" = Option<String>, Query, max_length = 256, description = "The field that contains the response time"),
         ("route_field" = Option<String>, Query, max_length = 256, description = "The field that contains the route, path or URL"),
         ("status_field" = Option<String>, Query, max_length = 256, description = "The field that contains the status"),
+        ("error_status" = Option<String>, Query, pattern = "^([0-9]{1,3}|[1-9]xx)(,([0-9]{1,3}|[1-9]xx)){0,63}$", description = "Further statuses that are failures, such as `429,499` or `4xx`"),
+        ("where" = Option<String>, Query, max_length = 256, description = "Read only the records that match `FIELD=VALUE` or `FIELD!=VALUE`"),
         ("weight_field" = Option<String>, Query, max_length = 256, description = "For sampled events, the field that contains the number of requests that each event stands for. A missing weight counts as 1"),
         ("unit" = Option<String>, Query, pattern = "^(s|ms|us|ns)$", description = "The unit of response times: s, ms, us or ns"),
         ("timezone" = Option<String>, Query, description = "The time zone of timestamps without an offset, such as UTC, +01:00 or Europe/Berlin"),

@@ -140,7 +140,7 @@ async fn accept(receiver: &Receiver, transport: Transport, request: Request) -> 
     let Receiver { intake, defaults, .. } = receiver;
     let (head, body) = request.into_parts();
     let weights = weights(&head.headers)?.or(defaults.weights);
-    let rules = Rules { app: app_template(&head.headers)?, exclude: defaults.exclude.clone(), weights };
+    let rules = Rules { app: app_template(&head.headers)?, weights, ..Rules::clone(defaults) };
     let Caller(quota) = Caller::of(&head.extensions);
     let mut permit = intake.admit().map_err(errors::overloaded)?.within(quota);
     let body = receive::body(intake, headers::length(&head.headers), body, &mut permit).await?;

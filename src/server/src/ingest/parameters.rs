@@ -48,6 +48,9 @@ struct RawParameters {
     decimal: Option<String>,
     route_field: Option<String>,
     status_field: Option<String>,
+    error_status: Option<String>,
+    #[serde(rename = "where")]
+    filter: Option<String>,
     log_format: Option<String>,
     start: Option<String>,
     exclude: Option<String>,
@@ -101,6 +104,8 @@ impl RawParameters {
         }
         options.route = field("route_field", self.route_field.take())?;
         options.status = field("status_field", self.status_field.take())?;
+        options.filter = parse("where", self.filter.take())?;
+        options.error_statuses = parse("error_status", self.error_status.take())?.unwrap_or_default();
         options.log_format = self.log_format.take();
         if options.log_format.as_ref().is_some_and(|format| format.chars().count() > LOG_FORMAT_MAX) {
             return Err(Problem::bad_parameter("log_format", format!("is longer than {LOG_FORMAT_MAX} characters")));

@@ -1,9 +1,10 @@
 //! The report as data. Its JSON has the fields of `/v1/top`, and all other outputs are made from it.
 
 use super::condition::Verdict;
+use super::matching::mismatch;
 use super::run::{App, Run};
-use hourmark_model::domain::{EventTime, Rollup, Route, SketchConfig};
-use hourmark_query::request::measures::{Comparison, MeasureParameters, Measured, Measures};
+use hourmark_model::domain::{EventTime, Rollup, Route};
+use hourmark_query::request::measures::{Comparison, Measured, Measures};
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -22,6 +23,9 @@ pub struct Document<'a> {
     /// The baseline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compared: Option<Source<'a>>,
+    /// Says so if most requests have no row in the baseline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mismatch: Option<String>,
     /// The apps and routes that only the baseline has.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Missing<'a>>,
@@ -84,16 +88,9 @@ struct Meter<'a> {
     span_ratio: f64,
 }
 
-/// Returns the measures for a constant list of quantiles, or for the default of `/v1/top`.
-pub fn measures(quantiles: Option<&'static str>, sketch: &SketchConfig) -> Measures {
-    Measures::parse(quantiles, &MeasureParameters::default(), sketch).expect("the quantiles are valid constants")
-}
-
 impl<'a> Document<'a> {
     pub fn new(run: &'a Run, baseline: Option<&'a Run>, conditions: &'a [Verdict], measures: &Measures) -> Self {
-        // A run without a duration has no rate, so the counts are compared.
-        let timed = baseline.filter(|baseline| baseline.active_ms > 0 && run.active_ms > 0);
-        let span_ratio = timed.map_or(1.0, |baseline| run.active_ms as f64 / baseline.active_ms as f64);
+        let span_ratio = baseline.map_or(1.0, |baseline| run.span_ratio(baseline));
         let meter = Meter { run, measures, span_ratio };
         let mut apps = Vec::new();
         for (name, app) in &run.apps {
@@ -107,6 +104,7 @@ impl<'a> Document<'a> {
             total: meter.entry(&run.total),
             change: meter.change(baseline.map(|baseline| &baseline.total), &run.total),
             compared: baseline.map(Source::of),
+            mismatch: baseline.and_then(|baseline| mismatch(run, baseline)),
             missing: baseline.map(|baseline| missing(run, baseline)).unwrap_or_default(),
             conditions,
         }

@@ -91,7 +91,7 @@ impl Messages {
     pub fn end(&mut self) {
         self.bar.finish_and_clear();
         for (kind, count) in std::mem::take(&mut self.left_out) {
-            let level = if kind == LeftOut::Excluded { "" } else { "warning: " };
+            let level = if kind.is_requested() { "" } else { "warning: " };
             tell(format_args!("{level}{}{}", self.prefix(), kind.describe(count)));
         }
     }

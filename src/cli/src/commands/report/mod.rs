@@ -10,6 +10,7 @@ mod activity;
 mod catalog;
 mod condition;
 mod document;
+mod matching;
 mod messages;
 mod page;
 mod recorder;
@@ -48,7 +49,11 @@ Conditions:
   A statistic, one of > >= < <=, and a limit, in quotes. The statistics are
   p95 or any other percentile, median, average, min, max, errors, count and
   rate (per second). A condition applies to the total. With the prefix app:
-  or route:, it applies to each app or each route.
+  or route:, it applies to each app or each route. With app=NAME: or
+  route=NAME:, it applies to one.
+
+  A limit with a sign, such as +10% or -5%, is a change from --baseline. It
+  fails the run only if the change is beyond chance.
 
 Examples:
   hourmark report results.jtl
@@ -58,7 +63,8 @@ Examples:
   # Compare two runs
   hourmark report new.jtl --baseline old.jtl -o markdown
   # Fail a CI job
-  hourmark report k6.json --fail-if 'p95>300ms' --fail-if 'app:errors>1%'")]
+  hourmark report k6.json --fail-if 'p95>300ms' --fail-if 'app:errors>1%'
+  hourmark report new.json --baseline old.json --fail-if 'route:p95>+10%'")]
 pub struct Arguments {
     /// Input files, or - for stdin [default: stdin]
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
@@ -102,6 +108,12 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let paths = if arguments.files.is_empty() { &stdin } else { &arguments.files[..] };
     let inputs: Vec<PathBuf> = paths.iter().chain(&arguments.baseline).cloned().collect();
     check_inputs(&inputs)?;
+    if arguments.baseline.is_none() && arguments.fail_if.iter().any(Condition::is_relative) {
+        return Err(Failure::new(
+            Exit::Usage,
+            "a limit with a sign is a change from another run; pass --baseline FILE",
+        ));
+    }
     let window = Window::new(arguments.from, arguments.to, arguments.fields.timezone.as_ref())?;
     let rejects = arguments.rejects.as_ref().map(|path| Written::create(path, "--rejects", false, &inputs));
     let mut messages = Messages::new(rejects.transpose()?, inputs.len());
@@ -115,10 +127,15 @@ pub fn run(arguments: &Arguments) -> Outcome {
         _ => failure,
     })?;
 
-    let verdicts: Vec<Verdict> = arguments.fail_if.iter().map(|condition| condition.check(&run, &job.sketch)).collect();
-    let document = Document::new(&run, baseline.as_ref(), &verdicts, &document::measures(None, &job.sketch));
+    let verdicts: Vec<Verdict> =
+        arguments.fail_if.iter().map(|condition| condition.check(&run, baseline.as_ref(), &job.sketch)).collect();
+    let document = Document::new(&run, baseline.as_ref(), &verdicts, &run::measures(None, &job.sketch));
     let screen = Screen::of_stdout();
-    output::print(&match arguments.format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json }) {
+    let format = arguments.format.unwrap_or(if screen.is_seen { Format::Table } else { Format::Json });
+    if let (Some(mismatch), Format::Json | Format::Csv) = (&document.mismatch, format) {
+        tell(format_args!("warning: {mismatch}"));
+    }
+    output::print(&match format {
         Format::Table => show::text(&document, screen),
         Format::Json => output::json(&document),
         Format::Csv => show::csv(&document),
@@ -138,10 +155,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
 impl Arguments {
     /// Reads the run and its baseline. Both have events.
     fn read(&self, paths: &[PathBuf], job: &Job, messages: &mut Messages) -> Result<(Run, Option<Run>), Failure> {
-        let run = Run::read(paths, &self.fields, job, messages)?;
+        let mut run = Run::read(paths, &self.fields, job, messages)?;
         let Some(path) = &self.baseline else { return Ok((run, None)) };
         let job = Job { window: job.window.only_offsets(), has_timeline: false, ..job.clone() };
-        let baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
+        let mut baseline = Run::read(std::slice::from_ref(path), &self.fields, &job, messages)?;
+        for (old, new) in matching::align(&mut run, &mut baseline, &job.sketch) {
+            tell(format_args!("comparing {new} with {old} in the baseline"));
+        }
         Ok((run, Some(baseline)))
     }
 }

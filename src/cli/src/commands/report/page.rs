@@ -1,8 +1,8 @@
 //! The data of the HTML page. The dashboard's `report/main.js` shows it, and `report/types.d.ts` has the same types.
 
 use super::condition::Verdict;
-use super::document::{Document, measures};
-use super::run::Run;
+use super::document::Document;
+use super::run::{Run, measures};
 use super::timeline::CHARTED_APPS_MAX;
 use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
 use hourmark_query::request::measures::Measures;
@@ -43,19 +43,22 @@ pub fn html(run: &Run, baseline: Option<&Run>, conditions: &[Verdict], sketch: &
         entry.routes.truncate(ROWS_MAX);
         let app = &run.apps[entry.app_id];
         let points = points(run, &measures, |rollups| {
-            rollups.get(app.number).filter(|_| app.number < CHARTED_APPS_MAX).cloned().unwrap_or_default()
+            let is_charted = app.numbers.last() < Some(&CHARTED_APPS_MAX);
+            merged(app.numbers.iter().filter(|_| is_charted).filter_map(|number| rollups.get(*number)), sketch)
         });
         apps.push(Charts { histogram: buckets(&app.rollup, sketch), points });
     }
     measures.has_histogram = true;
-    let points = points(run, &measures, |rollups| {
-        let mut all = Rollup::default();
-        rollups.iter().for_each(|rollup| all.merge(rollup, sketch));
-        all
-    });
+    let points = points(run, &measures, |rollups| merged(rollups.iter(), sketch));
     let total = Charts { histogram: buckets(&run.total, sketch), points };
     let page = Page { report, step_ms: run.steps.step_ms, total, apps };
     hourmark_server::dashboard::report_page(&serde_json::to_string(&page).expect("a report is valid JSON"))
+}
+
+fn merged<'a>(rollups: impl Iterator<Item = &'a Rollup>, sketch: &SketchConfig) -> Rollup {
+    let mut all = Rollup::default();
+    rollups.for_each(|rollup| all.merge(rollup, sketch));
+    all
 }
 
 /// Returns a point for each step in which `select` finds events among the rollups of the apps.

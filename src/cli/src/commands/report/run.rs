@@ -12,8 +12,9 @@ use crate::failure::{Exit, Failure, Outcome};
 use crate::process::tell;
 use cluster::environment::lock;
 use hourmark_model::domain::{EventTime, ROUTES_MAX, Rollup, Route, SketchConfig};
+use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_readers::{ColumnsChange, Layout};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -30,12 +31,14 @@ pub struct Run {
     pub apps: BTreeMap<String, App>,
     /// Empty unless the job has a timeline.
     pub steps: Steps,
+    /// Whether the format of an input has no records of some failed requests.
+    pub omits_failures: bool,
 }
 
 #[derive(Default)]
 pub struct App {
-    /// Its index in the rollups of [`Steps`].
-    pub number: usize,
+    /// Its indexes in the rollups of [`Steps`]. It has several if apps were merged to match a baseline.
+    pub numbers: BTreeSet<usize>,
     pub rollup: Rollup,
     pub routes: BTreeMap<String, Rollup>,
 }
@@ -71,8 +74,17 @@ impl Run {
         (self.active_ms > 0).then(|| rollup.count() as f64 * 1000.0 / self.active_ms as f64)
     }
 
+    /// Returns its duration divided by that of the baseline. Without a duration it is 1, so that counts are compared.
+    pub fn span_ratio(&self, baseline: &Run) -> f64 {
+        if self.active_ms > 0 && baseline.active_ms > 0 {
+            self.active_ms as f64 / baseline.active_ms as f64
+        } else {
+            1.0
+        }
+    }
+
     fn of(files: Vec<String>, scan: Scan<'_>, sketch: &SketchConfig) -> Result<Run, Failure> {
-        let Scan { extent, catalog, tally, .. } = scan;
+        let Scan { extent, catalog, tally, omits_failures, .. } = scan;
         let Some((first, last)) = tally.activity.ends() else {
             let hint = extent.map_or(String::new(), |(first, last)| {
                 format!(" between --from and --to; the events are from {first} to {last}")
@@ -83,7 +95,7 @@ impl Run {
         let mut apps = BTreeMap::<String, App>::new();
         for (series, rollup) in catalog.series().iter().zip(tally.recorders.finish(sketch)) {
             let app = apps.entry(series.app.to_string()).or_default();
-            app.number = series.app_number;
+            app.numbers.insert(series.app_number);
             app.rollup.merge(&rollup, sketch);
             if !series.route.is_empty() {
                 app.routes.insert(series.route.to_string(), rollup);
@@ -105,7 +117,7 @@ impl Run {
         apps.values().for_each(|app| total.merge(&app.rollup, sketch));
         let active_ms = tally.activity.active_ms(total.events());
         let steps = tally.timeline.map(|timeline| timeline.finish(sketch)).unwrap_or_default();
-        Ok(Run { files, first, last, active_ms, total, apps, steps })
+        Ok(Run { files, first, last, active_ms, total, apps, steps, omits_failures })
     }
 }
 
@@ -176,4 +188,9 @@ fn copy_error(error: &io::Error) -> io::Error {
     io::Error::other(format!(
         "cannot write the temporary copy that offsets need: {error}. Set TMPDIR, pass a file, or use times in --from and --to."
     ))
+}
+
+/// Returns the measures for a constant list of quantiles, or for the default of `/v1/top`.
+pub fn measures(quantiles: Option<&'static str>, sketch: &SketchConfig) -> Measures {
+    Measures::parse(quantiles, &MeasureParameters::default(), sketch).expect("the quantiles are valid constants")
 }

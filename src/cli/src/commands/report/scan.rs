@@ -43,6 +43,8 @@ pub struct Scan<'a> {
     pub extent: Option<(EventTime, EventTime)>,
     pub catalog: Mutex<Catalog>,
     pub tally: Tally,
+    /// See [`Layout::omits_failures`].
+    pub omits_failures: bool,
 }
 
 /// What the user is told about a chunk.
@@ -85,7 +87,7 @@ impl Job {
 impl<'a> Scan<'a> {
     pub fn new(job: &'a Job, start: Option<EventTime>) -> Scan<'a> {
         let start = start.map_or_else(OnceLock::new, OnceLock::from);
-        Scan { job, start, extent: None, catalog: Mutex::default(), tally: job.new_tally() }
+        Scan { job, start, extent: None, catalog: Mutex::default(), tally: job.new_tally(), omits_failures: false }
     }
 
     /// Returns the real start of the run, if the offsets were counted from another time.
@@ -102,7 +104,8 @@ impl<'a> Scan<'a> {
         layout: &Layout,
         remark: &mut dyn FnMut(Remarks) -> Outcome,
     ) -> Outcome {
-        let Scan { job, start, extent, catalog, tally } = self;
+        self.omits_failures |= layout.omits_failures();
+        let Scan { job, start, extent, catalog, tally, .. } = self;
         let (job, start, catalog) = (*job, &*start, &*catalog);
         let chunker = &Mutex::new(Chunker::new(lines, CHUNK_BYTES));
         std::thread::scope(|scope| {

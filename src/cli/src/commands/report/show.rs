@@ -49,7 +49,8 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
             columns.into_iter().map(|(title, cells)| Column::right(title, NEEDED, cells.into_iter())).collect();
         table::text(&names, &columns, &screen)
     };
-    let mut text = screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
+    let mut text: String = document.mismatch.iter().map(|mismatch| screen.wrap(mismatch) + "\n").collect();
+    text += &screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
     text += &draw(statistics(&lines));
     if let Some(baseline) = &document.compared {
         text += "\n";
@@ -63,7 +64,8 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
 /// Formats the report as GitHub Flavored Markdown. Names are code, so they cannot become markup, links or mentions.
 pub fn markdown(document: &Document<'_>) -> String {
     let lines = distinct_lines(document);
-    let mut text = format!("{}, times in ms\n\n", describe(&document.source, code));
+    let mut text = document.mismatch.as_ref().map_or(String::new(), |mismatch| format!("**{mismatch}**\n\n"));
+    text += &format!("{}, times in ms\n\n", describe(&document.source, code));
     text += &markdown_table(&lines, &statistics(&lines));
     if let Some(baseline) = &document.compared {
         text += &format!("\nCompared with {}. {LEGEND}\n\n", describe(baseline, code));
@@ -121,11 +123,14 @@ fn all_lines<'a>(document: &Document<'a>) -> Vec<Line<'a>> {
     lines
 }
 
-/// Leaves out a route that only repeats the name and the numbers of its app, as the labels of load tests do.
+/// Leaves out a route that only repeats the name and the numbers of its app, as the labels and URLs of load tests do.
 fn distinct_lines<'a>(document: &Document<'a>) -> Vec<Line<'a>> {
     let mut lines = all_lines(document);
+    let repeats = |(route, app): (&str, &str)| {
+        route == app || (app.contains("://") && route.find('/').is_some_and(|path| app.ends_with(&route[path..])))
+    };
     lines.dedup_by(|line, app| {
-        line.route.is_some() && line.route == app.app && app.route.is_none() && line.row.count == app.row.count
+        line.route.zip(app.app).is_some_and(repeats) && app.route.is_none() && line.row.count == app.row.count
     });
     lines
 }

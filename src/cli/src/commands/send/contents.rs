@@ -77,7 +77,7 @@ impl Contents {
     /// One message for each kind of record that was left out.
     pub fn left_out(&self) -> impl Iterator<Item = String> + '_ {
         self.left_out.iter().map(|(kind, count)| {
-            format!("{}{}", if *kind == LeftOut::Excluded { "" } else { "warning: " }, kind.describe(*count))
+            format!("{}{}", if kind.is_requested() { "" } else { "warning: " }, kind.describe(*count))
         })
     }
 

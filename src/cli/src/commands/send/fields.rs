@@ -5,7 +5,9 @@ use crate::openapi;
 use crate::process::quoted;
 use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_model::zone::Zone;
-use hourmark_readers::{DateOrder, DecimalMark, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit};
+use hourmark_readers::{
+    DateOrder, DecimalMark, ErrorStatuses, FieldFilter, Layout, Mapping, OptionStyle, Options, Plan, RoutePattern, Unit,
+};
 use std::path::PathBuf;
 
 /// Options for reading a file. The readers detect whatever is not given, or report which flag is needed.
@@ -30,6 +32,9 @@ pub struct Fields {
     /// Field with the status
     #[arg(long, value_name = "FIELD")]
     status_field: Option<String>,
+    /// Also count these statuses as failures, such as 429,499 or 4xx
+    #[arg(long, value_name = "LIST")]
+    error_status: Option<ErrorStatuses>,
     /// For sampled events, the field with the number of requests that each event stands for. For spans: tracestate
     #[arg(long, value_name = "FIELD")]
     pub weight_field: Option<String>,
@@ -54,6 +59,9 @@ pub struct Fields {
     /// Leave out the routes that match, such as '/health*' or 'OPTIONS *'. Can be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<RoutePattern>,
+    /// Read only the records whose field matches, such as msg=request, 'kind=Server|Consumer', 'status=*' or 'logger!=sql.*'
+    #[arg(long = "where", value_name = "CONDITION")]
+    filter: Option<FieldFilter>,
     /// Count the paths that match as one route, such as '/shop/{slug}/reviews'. Can be repeated
     #[arg(long, value_name = "TEMPLATE")]
     route_template: Vec<String>,
@@ -82,6 +90,8 @@ impl Fields {
             Options::from(Mapping { app, fixed_app, time, value, unit, timezone, date_order, decimal, voice });
         options.log_format.clone_from(&self.log_format);
         options.start = self.start;
+        options.filter.clone_from(&self.filter);
+        options.error_statuses = self.error_status.clone().unwrap_or_default();
         options.route.clone_from(&self.route_field);
         options.status.clone_from(&self.status_field);
         options.exclude.clone_from(&self.exclude);
@@ -138,6 +148,8 @@ impl Fields {
             ("status-field", self.status_field.clone()),
             ("log-format", self.log_format.clone()),
             ("start", self.start.map(|time| time.to_string())),
+            ("where", self.filter.as_ref().map(FieldFilter::to_string)),
+            ("error-status", self.error_status.as_ref().map(ErrorStatuses::to_string)),
         ];
         let excluded = self.exclude.iter().map(|pattern| ("exclude", Some(pattern.to_string())));
         given.into_iter().chain(excluded).filter_map(|(flag, value)| Some((flag, value?))).collect()

@@ -154,6 +154,8 @@ fn cells(reader: &mut ColumnReader, column: &ColumnDescriptor, count: usize) -> 
             let sign = if *first >= 0x80 { -1 } else { 0 };
             number(bytes.iter().fold(sign, |number, byte| (number << 8) | i128::from(*byte)), column)
         }
+        _ if column.converted_type() == ConvertedType::INTERVAL => interval(bytes),
+        _ if column.logical_type_ref() == Some(&LogicalType::Uuid) => uuid(bytes),
         _ => quoted(bytes),
     };
     match reader {
@@ -205,6 +207,21 @@ fn number(value: i128, column: &ColumnDescriptor) -> String {
         (_, ConvertedType::UINT_32) => (value as u32).to_string(),
         _ => value.to_string(),
     }
+}
+
+/// An interval has months, days and milliseconds. A month has no fixed length, so the readers reject that text.
+fn interval(bytes: &[u8]) -> String {
+    let (&[months, days, ms], []) = bytes.as_chunks() else { return String::new() };
+    match [months, days, ms].map(|number| u64::from(u32::from_le_bytes(number))) {
+        [0, days, ms] => format!("{}ms", days * 86_400_000 + ms),
+        [months, ..] => format!("{months} months"),
+    }
+}
+
+fn uuid(bytes: &[u8]) -> String {
+    let digits =
+        |(place, byte): (usize, &u8)| format!("{}{byte:02x}", if [4, 6, 8, 10].contains(&place) { "-" } else { "" });
+    bytes.iter().enumerate().map(digits).collect()
 }
 
 /// Milliseconds since 1970 as a time. One that is not in UTC is what some clock showed, and needs the user's zone.
@@ -283,5 +300,22 @@ mod tests {
         };
         assert!(is_recognized(COLUMNS_MAX));
         assert!(!is_recognized(COLUMNS_MAX + 1));
+    }
+
+    #[test]
+    fn intervals_and_uuids_are_read_as_text() {
+        use parquet::data_type::FixedLenByteArrayType;
+        let schema = "message m { required fixed_len_byte_array(16) app (UUID); required fixed_len_byte_array(12) took (INTERVAL); }";
+        let schema = Arc::new(parquet::schema::parser::parse_message_type(schema).unwrap());
+        let mut writer = parquet::file::writer::SerializedFileWriter::new(Vec::new(), schema, Arc::default()).unwrap();
+        let mut group = writer.next_row_group().unwrap();
+        for value in [Vec::from_iter(0..16), [0_u32, 1, 250].map(u32::to_le_bytes).concat()] {
+            let mut column = group.next_column().unwrap().unwrap();
+            column.typed::<FixedLenByteArrayType>().write_batch(&[value.into()], None, None).unwrap();
+            column.close().unwrap();
+        }
+        group.close().unwrap();
+        let rows = Rows::new(Bytes::from(writer.into_inner().unwrap())).unwrap().next_rows().unwrap();
+        assert_eq!(rows, b"00010203-0405-0607-0809-0a0b0c0d0e0f,86400250ms\n");
     }
 }

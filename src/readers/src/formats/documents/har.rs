@@ -1,16 +1,15 @@
 //! Makes a line of each entry of an HTTP Archive (HAR 1.2), as browsers and proxies export it.
 
 use super::span::{Names, fields, put_object};
-use crate::formats::objects::scalar;
+use crate::json::scalar;
 use crate::optional::OptionalField;
 
 pub const NAMES: Names = Names { app: "host", name: "pageref", time: "startedDateTime", value: "time" };
 
-pub const OPTIONAL_FIELDS: [(OptionalField, &str); 4] = [
+pub const OPTIONAL_FIELDS: [(OptionalField, &str); 3] = [
     (OptionalField::Route, "request.url"),
     (OptionalField::Method, "request.method"),
     (OptionalField::Status, "response.status"),
-    (OptionalField::Error, "error"),
 ];
 
 /// The field that marks the line of a WebSocket, whose time is that of the whole connection.
@@ -32,10 +31,8 @@ pub fn entry(record: &str, out: &mut Vec<u8>) -> bool {
         return true;
     }
     let [status, wait] = [fields(response, ["status"])[0], fields(timings, ["wait"])[0]].map(scalar);
-    let [url_field, method_field, status_field, error_field] = OPTIONAL_FIELDS.map(|(_, name)| name);
-    // Browsers write these for a request that was blocked or aborted.
-    let has_no_response = status == "0" || status == "-1";
-    let line: [(&str, &str); 9] = [
+    let [url_field, method_field, status_field] = OPTIONAL_FIELDS.map(|(_, name)| name);
+    let line: [(&str, &str); 8] = [
         (NAMES.app, host(&url)),
         (NAMES.name, &scalar(page)),
         (NAMES.time, &scalar(start)),
@@ -44,7 +41,6 @@ pub fn entry(record: &str, out: &mut Vec<u8>) -> bool {
         (url_field, &url),
         (method_field, &method),
         (status_field, &status),
-        (error_field, if has_no_response { "true" } else { "null" }),
     ];
     let is_websocket = url.starts_with("ws:") || url.starts_with("wss:");
     put_object(out, line.into_iter().chain(is_websocket.then_some((WEBSOCKET_FIELD, "true"))));

@@ -12,10 +12,11 @@ use super::objects::{self, Objects};
 use crate::detect::columns::{Choice, Column, choose};
 use crate::mapping::Unit;
 use crate::optional::OptionalField;
-use crate::options::Options;
+use crate::options::{FieldFilter, Options};
+use crate::outcome::Statuses;
 use crate::stages::{HELD_BYTES_MAX, Stage, invalid};
 use crate::{LeftOut, json};
-use queue::{NESTED_FIELD, Queue};
+use queue::{NESTED_FIELD, POLL_FIELD, Queue};
 use span::Names;
 use std::io;
 
@@ -127,8 +128,11 @@ impl Document {
     ) -> Result<(Objects, Choice), String> {
         let (Names { app, name, time, value }, unit) = self.names();
         let (optional, left_out) = match self {
-            Document::Har => (har::OPTIONAL_FIELDS, (har::WEBSOCKET_FIELD, LeftOut::WebSocket)),
-            _ => (span::OPTIONAL_FIELDS, (NESTED_FIELD, LeftOut::NestedSpan)),
+            Document::Har => (&har::OPTIONAL_FIELDS[..], &[(har::WEBSOCKET_FIELD, LeftOut::WebSocket)][..]),
+            _ => (
+                &span::OPTIONAL_FIELDS[..],
+                &[(NESTED_FIELD, LeftOut::NestedSpan), (POLL_FIELD, LeftOut::QueuePoll)][..],
+            ),
         };
         let mut options = options.clone();
         let mapping = &mut options.mapping;
@@ -144,21 +148,25 @@ impl Document {
         let is_open = !columns.iter().any(|column| column.name == value);
         let given =
             [&options.mapping.app, &options.mapping.time, &options.mapping.value, &options.route, &options.status];
-        let given = given.into_iter().filter_map(Option::as_deref).filter(|_| is_open);
+        let given = given
+            .into_iter()
+            .filter_map(Option::as_deref)
+            .chain(options.filter.as_ref().map(FieldFilter::field))
+            .filter(|_| is_open);
         let mut column_of = |name: &str| {
             columns.iter().position(|column| column.name.eq_ignore_ascii_case(name)).unwrap_or_else(|| {
                 columns.push(Column::new(name.to_owned(), String::new()));
                 columns.len() - 1
             })
         };
-        let defaults = optional.map(|(field, name)| (field, column_of(name)));
+        let defaults: Vec<_> = optional.iter().map(|(field, name)| (*field, column_of(name))).collect();
         for name in [app, name, time, value].into_iter().chain(given) {
             column_of(name);
         }
-        let mut choice = choose(&columns, None, &options)?;
+        let mut choice = choose(&columns, None, &options)?.defined_as(Statuses::Http);
         let is_given = |field: OptionalField| match field {
             OptionalField::Route | OptionalField::Request => options.route.is_some(),
-            OptionalField::Status => options.status.is_some(),
+            OptionalField::Status | OptionalField::GrpcStatus => options.status.is_some(),
             _ => false,
         };
         choice.optional.retain(|(field, _)| is_given(*field));
@@ -169,7 +177,7 @@ impl Document {
             choice.unseen.push((OptionalField::Template, span::TEMPLATE_FIELD.to_owned()));
         }
         let mut objects = Objects::new(&columns, &choice);
-        objects.leave_out(left_out.0, left_out.1);
+        left_out.iter().for_each(|(field, kind)| objects.leave_out(field, *kind));
         Ok((objects, choice))
     }
 

@@ -1,9 +1,10 @@
 //! A span of any format, and the line that is written for it.
 
-use super::queue::{Keys, NESTED_FIELD, Queue};
-use crate::formats::objects::{entries, scalar};
+use super::queue::{NESTED_FIELD, POLL_FIELD, Queue};
+use crate::json::scalar;
+use crate::json_members::entries;
 use crate::optional::OptionalField;
-use crate::spans::{Attributes, Kind, server_key};
+use crate::spans::{Attributes, Kind, Nesting, is_queue_poll};
 use crate::stages::{HELD_BYTES_MAX, put_json_string};
 use hourmark_model::domain::{RouteKind, Weight};
 use std::borrow::Cow;
@@ -79,21 +80,15 @@ impl Span<'_> {
         let weight = self.weight.map(|weight| weight.get().to_string());
         let weight = weight.as_deref().map(|weight| (WEIGHT_FIELD, weight));
         let template = (route_kind == RouteKind::Template).then_some((TEMPLATE_FIELD, "true"));
+        let poll = is_queue_poll(self.kind, &self.name, &attributes).then_some((POLL_FIELD, "true"));
         let others = self.attributes.iter().map(|(key, value)| (&**key, &**value));
         let others = others.filter(|(key, _)| {
-            ![NESTED_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD].contains(key) && own.iter().all(|(name, _)| name != key)
+            ![NESTED_FIELD, POLL_FIELD, TEMPLATE_FIELD, WEIGHT_FIELD].contains(key)
+                && own.iter().all(|(name, _)| name != key)
         });
         let mut line = Vec::with_capacity(512);
-        put_object(&mut line, own.into_iter().chain(weight).chain(template).chain(others));
-        queue.push(line, self.keys(), out);
-    }
-
-    fn keys(&self) -> Option<Keys> {
-        let [trace, own, parent] = self.ids;
-        let key = |id: &str| server_key(self.service, trace.as_bytes(), id.as_bytes());
-        let has_parent = !parent.is_empty() && parent != own;
-        (self.kind == Kind::Server && !own.is_empty())
-            .then(|| Keys { own: key(own), parent: has_parent.then(|| key(parent)) })
+        put_object(&mut line, own.into_iter().chain(weight).chain(template).chain(poll).chain(others));
+        queue.push(line, Nesting::of(self.kind, self.service, self.ids.map(str::as_bytes), &attributes), out);
     }
 }
 

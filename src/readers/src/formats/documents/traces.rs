@@ -2,9 +2,10 @@
 
 use super::queue::Queue;
 use super::span::{Names, Pairs, Span, fields, text_of};
-use crate::formats::objects::{elements, entries, scalar};
+use crate::json::scalar;
+use crate::json_members::{elements, entries};
 use crate::sampling;
-use crate::spans::{Kind, UNKNOWN_SERVICE};
+use crate::spans::{Kind, UNKNOWN_SERVICE, is_error_status};
 use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime, NS_PER_MS, ResponseTime};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -73,8 +74,7 @@ fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
             "tracestate",
         ],
     );
-    let (kind, parent) = (scalar(kind), scalar(parent));
-    let kind = kind.parse().map_or_else(|_| Kind::from_name(&kind), Kind::from_number);
+    let (kind, parent) = (Kind::from_name(&scalar(kind)), scalar(parent));
     if !kind.is_request(!parent.is_empty()) {
         return;
     }
@@ -97,7 +97,7 @@ fn otlp_span(span: &str, service: &str, queue: &mut Queue, out: &mut Vec<u8>) {
         start,
         duration,
         weight,
-        has_error_status: matches!(&*scalar(fields(status, ["code"])[0]), "2" | "STATUS_CODE_ERROR"),
+        has_error_status: is_error_status(&scalar(fields(status, ["code"])[0])),
         attributes: otlp_attributes(attributes),
     };
     span.write(OTLP, queue, out);
@@ -146,7 +146,7 @@ fn zipkin_span(span: &str, queue: &mut Queue, out: &mut Vec<u8>) -> bool {
         kind,
         ids: [&scalar(trace), &scalar(own), parent],
         start: time(start),
-        duration: scalar(duration).parse().ok(),
+        duration: integer(duration),
         has_error_status: false,
         weight: None,
         attributes,
@@ -204,7 +204,7 @@ fn jaeger_span(span: &str, services: &BTreeMap<String, String>, queue: &mut Queu
         kind,
         ids: [&scalar(trace), &scalar(own), &scalar(parent)],
         start: time(start),
-        duration: scalar(duration).parse().ok(),
+        duration: integer(duration),
         has_error_status: false,
         weight: None,
         attributes,
@@ -219,5 +219,12 @@ fn service(name: Option<&str>) -> String {
 
 /// A time of 0 is one that was not set.
 fn time(json: &str) -> Option<i128> {
-    scalar(json).parse::<u64>().ok().filter(|time| *time > 0).map(i128::from)
+    integer(json).filter(|time| (1..=i128::from(u64::MAX)).contains(time))
+}
+
+/// Some exporters write integers as doubles, such as `1797970503000000.0`. Larger doubles than 2^53 have lost digits.
+fn integer(json: &str) -> Option<i128> {
+    let text = scalar(json);
+    let double = || text.parse::<f64>().ok().filter(|number| number.abs() < (1_u64 << 53) as f64);
+    text.trim_end_matches(".0").parse().ok().or_else(|| Some(double()?.round() as i128))
 }

@@ -5,10 +5,11 @@ use super::pairs::Pairs;
 use super::template::Template;
 use super::words::Words;
 use crate::cells::number::{Marks, list_sum, response_time};
-use crate::cells::record::{Cell, Cells, VALUE, shown};
+use crate::cells::record::{CELLS, Cell, Cells, VALUE, shown};
 use crate::cells::rules::{Detail, RowError};
 use crate::mapping::Unit;
 use crate::optional::{Optional, OptionalField};
+use crate::outcome::haproxy_was_cut_off;
 use crate::stages::encoding::text;
 use crate::{LeftOut, Reason};
 use hourmark_model::domain::parse_rfc3339;
@@ -22,12 +23,15 @@ pub const PROCESSING_TIMES: usize = 4;
 /// The `request_creation_time` of an Application Load Balancer.
 const CREATION_TIME: usize = 20;
 
+/// What the lines of requests begin with in Gin's log.
+pub const GIN_START: &[u8] = b"[GIN] ";
+
 /// The layout of a text log.
 #[derive(Debug, Clone)]
 pub struct Log {
     pub(super) splitter: Splitter,
     pub(super) request: Option<RequestField>,
-    pub(super) cells: [Option<Part>; 5],
+    pub(super) cells: [Option<Part>; CELLS],
     /// These take precedence over the method and the path of the request.
     pub(super) optional: Vec<(OptionalField, Part)>,
     pub(super) value: Value,
@@ -84,7 +88,11 @@ pub enum Spelling {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Writer {
     Other,
-    Haproxy,
+    /// If a log has nothing but TCP connections, they are what the user measures.
+    Haproxy {
+        has_requests: bool,
+    },
+    Gin,
     Heroku,
     /// `authority` is the number of that word. `inbound` has the authorities whose own sidecars write to this log.
     Envoy {
@@ -112,7 +120,11 @@ impl Log {
             Splitter::Pairs(pairs) => (pairs.split(&mut fields), "the line has no key-value pairs"),
         };
         if !is_entry {
-            let is_notice = matches!(self.writer, Writer::Haproxy) && is_haproxy_notice(line);
+            let is_notice = matches!(self.writer, Writer::Haproxy { .. }) && is_haproxy_notice(line);
+            if self.writer == Writer::Gin && !line.starts_with(GIN_START) {
+                optional.left_out = Some(LeftOut::Message);
+                return Ok(Some(Cells::default()));
+            }
             return if is_notice { Ok(None) } else { Err(detail.error(Reason::InvalidRow, || mismatch.to_owned())) };
         }
         let request = self.request.as_ref().map(|field| field.read(&fields)).unwrap_or_default();
@@ -131,7 +143,7 @@ impl Log {
                 value => optional.set_cell(*field, Cow::Borrowed(value)),
             }
         }
-        self.writer.set_outcome(&fields, request, optional);
+        self.writer.add_own_fields(&fields, optional);
         Ok(Some(cells))
     }
 
@@ -215,23 +227,17 @@ impl Spelling {
 
 impl Writer {
     #[inline]
-    fn set_outcome(&self, fields: &Fields<'_>, request: Request<'_>, optional: &mut Optional<'_>) {
+    fn add_own_fields<'a>(&self, fields: &Fields<'a>, optional: &mut Optional<'a>) {
         match self {
-            Writer::Other | Writer::Heroku => {}
-            // The connection ended before a response.
-            Writer::Haproxy if fields.raw(4) == b"-1" => optional.set_boolean(OptionalField::Error, true),
-            // In TCP mode, which has three timers, the size stands in the place of the status.
-            Writer::Haproxy if fields.raw(3).split(|byte| *byte == b'/').count() == 3 => {
+            Writer::Other | Writer::Heroku | Writer::Gin => {}
+            // In TCP mode, the size stands in the place of the status.
+            Writer::Haproxy { has_requests } if is_haproxy_connection(fields) => {
                 optional.set_cell(OptionalField::Status, Cow::Borrowed(b""));
+                optional.left_out = has_requests.then_some(LeftOut::Connection);
             }
-            Writer::Haproxy => {}
+            Writer::Haproxy { .. } => optional.evidence.add_fault(haproxy_was_cut_off(fields.raw(8)).then_some(true)),
             Writer::Envoy { authority, inbound } => {
-                // Status 0 means no response. TCP connections have it too, but they have no method.
-                if fields.raw(2) == b"0" && request.method.is_empty() {
-                    optional.set_cell(OptionalField::Status, Cow::Borrowed(b""));
-                } else if fields.raw(2) == b"0" {
-                    optional.set_boolean(OptionalField::Error, true);
-                }
+                optional.set_cell(OptionalField::ResponseFlags, Cow::Borrowed(fields.raw(3)));
                 // With these flags the request has not reached the other sidecar, so this is its only line.
                 let is_undelivered = |flag: &[u8]| matches!(flag, b"UF" | b"UH" | b"UO" | b"NR" | b"NC");
                 if fields.raw(authority + 2).starts_with(b"outbound|")
@@ -243,6 +249,11 @@ impl Writer {
             }
         }
     }
+}
+
+/// Whether a line of HAProxy has the three timers of its TCP mode.
+pub fn is_haproxy_connection(fields: &Fields<'_>) -> bool {
+    fields.raw(3).split(|byte| *byte == b'/').count() == 3
 }
 
 /// Whether a line without a request is a message of HAProxy itself, such as `Proxy web started.`

@@ -7,7 +7,6 @@ use super::select::{Candidates, Recognised, SECTION, unclear};
 use crate::Options;
 use crate::detect::columns::{COLUMNS_MAX, Column, choose, tool_of};
 use crate::mapping::Unit;
-use crate::optional::OptionalField;
 use crate::stages::encoding::text;
 use std::collections::BTreeMap;
 
@@ -67,8 +66,6 @@ fn build(
         |column: &usize| !Request::of_line(candidates.columns[*column].sample.as_bytes()).method.is_empty();
     let request_line = first_of(&["req", "request"]).filter(has_method);
     let target = first_of(&["path", "uri", "request_uri", "url"]);
-    // Go programs use this name.
-    let error = first_of(&["err"]).map(|column| (OptionalField::Error, column));
     if request_line.or(target).is_some() {
         candidates.add(SECTION, Part::Section, "/", None);
     }
@@ -94,7 +91,7 @@ fn build(
         None => target.map(|column| RequestField::Target(part(column))),
     };
     let others = choice.optional.iter().copied().filter(|(_, column)| Some(*column) != request_line.or(target));
-    let optional = others.chain(error).map(|(field, column)| (field, part(column))).collect();
+    let optional = others.map(|(field, column)| (field, part(column))).collect();
     let value = Value { list_unit: choice.unit, ..Value::default() };
     let log = Log { splitter: Splitter::Pairs(Pairs { syntax, keys }), request, cells, optional, value, writer };
     Ok(Recognised { log, choice, name: name.to_owned() })

@@ -6,11 +6,13 @@ use super::select::{Candidates, PERCENT_D, Recognised, SECTION, readings, unclea
 use super::template::{Slot, Template};
 use crate::Options;
 use crate::cells::record::{VALUE, shown};
+use crate::detect::columns::Choice;
 use crate::mapping::Unit;
 use crate::optional::OptionalField;
 use crate::stages::encoding::text;
 
 const NAME: &str = "a log in the given format";
+const GIN: &str = "a Gin log";
 
 /// These limits bound the cost of matching a line.
 const FORMAT_BYTES_MAX: usize = 8192;
@@ -72,6 +74,20 @@ pub fn recognise(pasted: &str, lines: &[&[u8]], options: &Options) -> Result<Rec
         }
     }
     Err(why)
+}
+
+/// Builds the layout for the default log of the Go framework Gin.
+pub fn gin(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised, String>> {
+    const FORMAT: &str =
+        r#"[GIN] $time_local | $status | $request_time | $remote_addr | $request_method "$request_uri""#;
+    let format = Format::compile(FORMAT).expect("the format is valid");
+    let built = build(&format, &format.example(lines).filter(|_| !lines.is_empty())?, false, options)
+        .map_err(|why| unclear(GIN, &why));
+    Some(built.map(|Recognised { log, choice, .. }| Recognised {
+        log: Log { writer: Writer::Gin, ..log },
+        choice: Choice { unit: None, ..choice },
+        name: GIN.to_owned(),
+    }))
 }
 
 /// Whether the format has syntax that Tomcat lacks. Only then is the unit of `%D` known.
@@ -143,7 +159,7 @@ fn without_dollars(options: &Options) -> Options {
     let mut options = options.clone();
     let mapping = &mut options.mapping;
     let names = [&mut mapping.app, &mut mapping.time, &mut mapping.value, &mut options.route, &mut options.status];
-    for name in names.into_iter().flatten() {
+    for name in names.into_iter().flatten().chain(options.filter.as_mut().map(|filter| &mut filter.field)) {
         *name = name.trim_start_matches('$').to_owned();
     }
     options

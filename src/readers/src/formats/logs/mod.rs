@@ -6,7 +6,7 @@
 //! | input | detection | splitter |
 //! |---|---|---|
 //! | access log of a known layout | `writers` | `words` |
-//! | log with the server's format string | `log_format` | `template` |
+//! | log with the server's format string, or Gin's | `log_format` | `template` |
 //! | logfmt, LTSV | `labeled` | `pairs` |
 
 mod extract;
@@ -36,6 +36,7 @@ pub fn recognise(lines: &[&[u8]], options: &Options) -> Option<Result<Recognised
         return None;
     }
     labeled::recognise(Syntax::Ltsv, lines, options)
+        .or_else(|| log_format::gin(lines, options))
         .or_else(|| writers::recognise(lines, options))
         .or_else(|| labeled::recognise(Syntax::Logfmt, lines, options))
 }

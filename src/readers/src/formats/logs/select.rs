@@ -4,10 +4,11 @@ use super::extract::Log;
 use super::fields::{Part, Request};
 use crate::Options;
 use crate::cells::number::{Marks, response_time};
-use crate::cells::record::APP;
+use crate::cells::record::{APP, CELLS};
 use crate::detect::columns::{Choice, Column, choose};
 use crate::mapping::{Mapping, Unit};
 use crate::optional::OptionalField;
+use crate::outcome::Statuses;
 
 /// The name of the first path segment as a field.
 pub const SECTION: &str = "section";
@@ -62,7 +63,7 @@ impl Candidates {
 
     /// Chooses the fields that the completed options name.
     pub fn choose(&self, options: &Options) -> Result<Choice, String> {
-        let mut choice = choose(&self.columns, None, options)?;
+        let mut choice = choose(&self.columns, None, options)?.defined_as(Statuses::Http);
         self.explain_section(&mut choice);
         Ok(choice)
     }
@@ -74,7 +75,7 @@ impl Candidates {
         }
     }
 
-    pub fn cells(&self, choice: &Choice) -> [Option<Part>; 5] {
+    pub fn cells(&self, choice: &Choice) -> [Option<Part>; CELLS] {
         choice.columns.map(|column| column.map(|column| self.parts[column].clone()))
     }
 
@@ -82,9 +83,13 @@ impl Candidates {
     pub fn optional(&self, mut optional: Vec<(OptionalField, Part)>, options: &Options) -> Vec<(OptionalField, Part)> {
         for (field, name) in [(OptionalField::Route, &options.route), (OptionalField::Status, &options.status)] {
             if let Some(column) = name.as_ref().and_then(|name| self.find(name)) {
-                optional.retain(|(other, _)| *other != field);
                 let is_line = !Request::of_line(self.columns[column].sample.as_bytes()).method.is_empty();
-                let field = if is_line && field == OptionalField::Route { OptionalField::Request } else { field };
+                let field = match field {
+                    OptionalField::Route if is_line => OptionalField::Request,
+                    OptionalField::Status if self.columns[column].name.contains("grpc") => OptionalField::GrpcStatus,
+                    field => field,
+                };
+                optional.retain(|(other, _)| *other != field);
                 optional.push((field, self.parts[column].clone()));
             }
         }

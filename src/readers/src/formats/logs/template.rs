@@ -35,7 +35,9 @@ impl Template {
         let mut start = self.start.len();
         for (number, slot) in self.slots.iter().enumerate() {
             let Some(end) = slot.value_end(line, start) else { return false };
-            fields.set(number, start, end);
+            // Some programs pad their values to align them.
+            let value = line[start..end].trim_ascii_start();
+            fields.set(number, end - value.len(), end - value.len() + value.trim_ascii_end().len());
             start = if slot.shares_end { end } else { end + slot.end.len() };
         }
         true

@@ -1,6 +1,8 @@
 //! Identifies the program that has written an access log by the layout of its lines, and asks where the layout proves nothing.
 
-use super::extract::{Expected, Log, PROCESSING_TIMES, RequestField, Spelling, Splitter, Value, Writer, is_status};
+use super::extract::{
+    Expected, Log, PROCESSING_TIMES, RequestField, Spelling, Splitter, Value, Writer, is_haproxy_connection, is_status,
+};
 use super::fields::{Fields, Part, Request, is_seconds, is_whole};
 use super::select::{Candidates, PERCENT_D, Recognised, SECTION, readings, unclear};
 use super::words::Words;
@@ -116,7 +118,7 @@ fn haproxy(fields: &Fields<'_>) -> Option<Form> {
     let timers = || fields.raw(3).split(|byte| *byte == b'/');
     (matches!(timers().count(), 3 | 5) && timers().all(|timer| text(timer).parse::<i64>().is_ok())).then(|| Form {
         name: "an HAProxy log",
-        writer: Writer::Haproxy,
+        writer: Writer::Haproxy { has_requests: false },
         apps: vec![("backend", Part::BeforeSlash(2)), ("server", Part::AfterSlash(2)), ("frontend", Part::Field(1))],
         request: Part::FirstQuoted,
         status: Some(4),
@@ -287,7 +289,7 @@ fn build(
     let app = form.apps.first().map_or(SECTION, |(name, _)| *name);
     let value = form.values.first().map(|(name, _)| name.as_str());
     let completed = candidates.complete(options, [Some(app), Some("time"), value]);
-    let choice = candidates.choose(&completed)?;
+    let mut choice = candidates.choose(&completed)?;
     let cells = candidates.cells(&choice);
     let is_processing_times = form.name == BALANCER && Some(choice.names[VALUE].as_str()) == value;
     let spelling = cells[VALUE].as_ref().and_then(|part| Spelling::of(sample(fields, part)));
@@ -299,7 +301,11 @@ fn build(
         expected: spelling.map(|spelling| Expected { spelling, words: fields.count, is_unit_inferred }),
     };
     let mut writer = form.writer.clone();
+    if let Writer::Haproxy { has_requests } = &mut writer {
+        *has_requests = entries.iter().any(|(fields, _)| !is_haproxy_connection(fields));
+    }
     if let Writer::Envoy { authority, inbound } = &mut writer {
+        choice.has_connections = true;
         let served = entries.iter().filter(|(fields, _)| fields.raw(*authority + 2).starts_with(b"inbound|"));
         inbound.extend(served.map(|(fields, _)| fields.get(*authority).to_vec()).filter(|name| name[..] != *b"-"));
     }

@@ -2,20 +2,19 @@
 
 mod paths;
 
-pub use crate::json::scalar;
-
-use crate::cells::record::{APP, CLOCK, Cells, TIME};
+use crate::cells::record::{APP, CELLS, CLOCK, Cells, FILTER, KIND, TIME, VALUE};
 use crate::cells::rules::{Detail, RowError};
 use crate::detect::columns::{COLUMNS_MAX, Choice, Column, tool_of};
 use crate::detect::tools::Tool;
+use crate::json::scalar;
+use crate::json_members::entries;
 use crate::optional::{Optional, OptionalField};
 use crate::{Field, LeftOut, Options, Reason, syntax};
+use hourmark_model::domain::ResponseTime;
 use paths::{DEPTH_MAX, Paths};
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// The longest path that detection lists.
 const PATH_BYTES_MAX: usize = 256;
@@ -24,7 +23,7 @@ const PATH_BYTES_MAX: usize = 256;
 #[derive(Debug, Clone)]
 pub struct Objects {
     /// The paths of the cells.
-    names: [Option<String>; 5],
+    names: [Option<String>; CELLS],
     paths: Paths<Target>,
 }
 
@@ -57,7 +56,7 @@ impl Objects {
     /// Reads the weight of each event from this field, instead of the one that the tool has for it.
     pub fn use_weights(&mut self, path: &str) {
         self.paths.retain(|target| !matches!(target, Target::Optional(OptionalField::Weight)));
-        if !self.names.iter().flatten().any(|cell| cell == path) {
+        if !self.names[..KIND].iter().flatten().any(|cell| cell == path) {
             self.paths.add(path, Target::Optional(OptionalField::Weight));
         }
     }
@@ -75,10 +74,10 @@ impl Objects {
         detail: Detail,
         optional: &mut Optional<'a>,
     ) -> Result<Cells<'a>, RowError> {
-        let mut values = [""; 5];
+        let mut values = [""; CELLS];
         let mut repeated = None;
         let mut each = |target: Target, value: &'a str| match target {
-            Target::Cell(place) if values[place].is_empty() => values[place] = value,
+            Target::Cell(place) if values[place].is_empty() || place >= KIND => values[place] = value,
             Target::Cell(place) => repeated = Some(place),
             Target::Optional(field) => optional.set_json(field, value),
             Target::LeftOut(kind) => optional.left_out = Some(kind),
@@ -86,7 +85,16 @@ impl Objects {
         if !std::str::from_utf8(line).is_ok_and(|object| self.paths.find(object, &mut each)) {
             return Err(not_an_object(line, detail));
         }
-        let Some(place) = repeated else { return Ok(values.map(cell)) };
+        let Some(place) = repeated else {
+            let mut cells = values.map(cell);
+            if values[VALUE].starts_with('{') {
+                cells[VALUE] = duration(values[VALUE]).unwrap_or_else(|| values[VALUE].to_owned()).into_bytes().into();
+            }
+            if matches!(values[FILTER], "true" | "false") {
+                cells[FILTER] = values[FILTER].as_bytes().into();
+            }
+            return Ok(cells);
+        };
         let field = match place {
             APP => Field::AppId,
             TIME | CLOCK => Field::Timestamp,
@@ -103,6 +111,18 @@ fn cell(value: &str) -> Cow<'_, [u8]> {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
         Cow::Owned(text) => Cow::Owned(text.into_bytes()),
     }
+}
+
+/// Reads a Protocol Buffers duration, such as `{"seconds": "1", "nanos": 5}`, as a number with a unit. A part that is 0 can be missing.
+fn duration(object: &str) -> Option<String> {
+    let mut total_ns = Some(0_u64);
+    entries(object, &mut |name, value| {
+        let factor = [("seconds", 1_000_000_000), ("nanos", 1)].into_iter().find(|(part, _)| *part == name);
+        total_ns = factor
+            .and_then(|(_, factor)| scalar(value).parse::<u64>().ok()?.checked_mul(factor)?.checked_add(total_ns?));
+    });
+    // A timestamp has the same parts.
+    total_ns.filter(|ns| *ns <= ResponseTime::MAX.0).map(|ns| format!("{ns}ns"))
 }
 
 #[cold]
@@ -183,49 +203,15 @@ pub fn has_fields(line: &[u8], fields: &[[&str; 2]]) -> bool {
 fn leaves(object: &str, prefix: &str, depth: usize, add: &mut dyn FnMut(&str, &str)) -> bool {
     entries(object, &mut |name, value| match value.as_bytes().first() {
         _ if prefix.len() + name.len() > PATH_BYTES_MAX => {}
-        Some(b'{') if depth < DEPTH_MAX => drop(leaves(value, &format!("{prefix}{name}."), depth + 1, add)),
+        Some(b'{') if depth < DEPTH_MAX => {
+            if (value.contains("\"seconds\"") || value.contains("\"nanos\""))
+                && let Some(duration) = duration(value)
+            {
+                add(&format!("{prefix}{name}"), &duration);
+            }
+            leaves(value, &format!("{prefix}{name}."), depth + 1, add);
+        }
         Some(b'{' | b'[') => {}
         _ => add(&format!("{prefix}{name}"), value),
     })
-}
-
-/// Calls `each` with the name and the JSON of every field; false if the text is not one object.
-pub fn entries<'a>(object: &'a str, each: &mut dyn FnMut(&str, &'a str)) -> bool {
-    // The parser would format an error message that nobody reads.
-    if !object.trim_ascii_start().starts_with('{') {
-        return false;
-    }
-    let mut json = serde_json::Deserializer::from_str(object);
-    json.deserialize_map(Each(each)).and_then(|()| json.end()).is_ok()
-}
-
-/// Calls `each` with the JSON of every element, if the text is an array.
-pub fn elements<'a>(array: &'a str, each: &mut dyn FnMut(&'a str)) {
-    if array.trim_ascii_start().starts_with('[') {
-        let _ = serde_json::Deserializer::from_str(array).deserialize_seq(Each(&mut |_, element| each(element)));
-    }
-}
-
-struct Each<'f, 'a>(&'f mut dyn FnMut(&str, &'a str));
-
-impl<'a> Visitor<'a> for Each<'_, 'a> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object or an array")
-    }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<(), A::Error> {
-        while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
-            (self.0)(&scalar(name.get()), value.get());
-        }
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'a>>(self, mut array: A) -> Result<(), A::Error> {
-        while let Some(element) = array.next_element::<&'a RawValue>()? {
-            (self.0)("", element.get());
-        }
-        Ok(())
-    }
 }

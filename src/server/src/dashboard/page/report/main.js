@@ -9,7 +9,7 @@ import { rankingTable, rowName } from "../components/ranking.js";
 import { PERCENTILES, statisticTiles } from "../components/statistics.js";
 import { timelineOf } from "../components/timeline.js";
 import { card, nameText, pageHeading } from "../components/widgets.js";
-import { conditionsCard, differencesCard } from "./verdicts.js";
+import { conditionsCard, differencesCard, mismatchCard } from "./verdicts.js";
 
 /** @type {ReportData} */
 const DATA = JSON.parse(byId("data").textContent ?? "");
@@ -159,6 +159,7 @@ function runContent() {
   const total = { ...REPORT.total, change: REPORT.change };
   const rows = REPORT.apps.map((app, index) => ({ ...app, curve: curveOf(DATA.apps[index].points) }));
   return [
+    mismatchCard(REPORT.mismatch),
     summaryTiles(total),
     conditionsCard(REPORT.conditions),
     chartCards(total, DATA.total),

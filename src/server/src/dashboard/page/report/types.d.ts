@@ -20,8 +20,9 @@ interface RunReport extends RunSource {
   total: ReportRow;
   change?: Comparison;
   compared?: RunSource;
+  mismatch?: string;
   missing?: { app_id: string; route: string | null }[];
-  conditions: { condition: string; failed: boolean; reasons: string[] }[];
+  conditions: { condition: string; failed: boolean; reasons: string[]; notes?: string[] }[];
 }
 /** `points` is empty for an app without charts over time. Only the points of the total have histograms. */
 interface ReportCharts {

@@ -7,16 +7,21 @@ import { card, head, nameText, statusText, table } from "../components/widgets.j
 
 const DIFFERENCES_MAX = 50;
 
+/** @param {string | undefined} mismatch */
+export function mismatchCard(mismatch) {
+  return mismatch !== undefined && card("The runs cannot be compared", null, h("p.remark", { role: "alert" }, mismatch));
+}
+
 /** @param {RunReport["conditions"]} conditions */
 export function conditionsCard(conditions) {
-  const items = conditions.map(({ condition, failed, reasons }) =>
+  const items = conditions.map(({ condition, failed, reasons, notes = [] }) =>
     h(
       "li",
       {},
       failed ? statusText("bad", "Failed") : statusText("good", "Passed"),
       " ",
       h("code", {}, `--fail-if '${condition}'`),
-      reasons.map(reason => h("p", {}, visibleName(reason))),
+      [...reasons, ...notes].map(reason => h("p", {}, visibleName(reason))),
     ),
   );
   return items.length > 0 && card("Conditions", null, h("ul.conditions", {}, items));
@@ -54,6 +59,9 @@ export function differencesCard(subjects, missing) {
     rows.length > DIFFERENCES_MAX && `Showing the first ${DIFFERENCES_MAX}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
   ].filter(Boolean);
+  const compared = subjects.filter(([, statistics]) => statistics.change).length;
+  if (compared < subjects.length) remarks.unshift(`The baseline has ${whole(compared)} of these ${counted(subjects.length, "row")}.`);
+  if (compared === 0) return card("Nothing was compared", null, h("p.remark", {}, remarks.join(" ")));
   return card(
     `${counted(rows.length, "difference")} beyond chance`,
     null,

@@ -1,0 +1,100 @@
+//! The result of detection: the steps that turn an input into lines, and the layout of those lines.
+
+use crate::formats::documents::Document;
+use crate::formats::{gatling, jmeter_xml};
+use crate::layout::Layout;
+use crate::stages::encoding::{CarriageReturns, Utf16};
+use crate::stages::json_values::JsonValues;
+use crate::stages::{Stage, Staged};
+use std::io::Read;
+
+/// How an input is read. By default as the usual lines.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    pub(super) steps: Vec<Step>,
+    /// The form of the lines that [`Plan::lines`] gives.
+    pub layout: Layout,
+    /// What people call the input; empty for the usual lines.
+    pub name: String,
+    /// Whether the head has an event. If not, more of a live input may lead to another plan.
+    pub has_event: bool,
+    /// The field of JSON that is taken for the response time by a part of its name alone. Later lines may have a better one.
+    pub vague: Option<String>,
+}
+
+/// The whole records at the start of some lines.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// One a line.
+    pub lines: Vec<u8>,
+    /// The bytes that they take in the input.
+    pub used: usize,
+    /// Whether a header with other columns follows them.
+    pub is_before_header: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Utf16(Utf16),
+    CarriageReturns,
+    JsonValues { opens_envelopes: bool },
+    Document(Document),
+    Samples,
+    GatlingRecords,
+}
+
+impl Step {
+    pub(super) fn stage(self) -> Box<dyn Stage> {
+        match self {
+            Step::Utf16(stage) => Box::new(stage),
+            Step::CarriageReturns => Box::new(CarriageReturns::default()),
+            Step::JsonValues { opens_envelopes } => Box::new(JsonValues::new(opens_envelopes)),
+            Step::Document(document) => document.stage(),
+            Step::Samples => Box::new(jmeter_xml::Samples::default()),
+            Step::GatlingRecords => Box::new(gatling::Records::default()),
+        }
+    }
+}
+
+impl Plan {
+    /// The input, from its first byte, as one record a line.
+    pub fn lines<'a>(&self, input: impl Read + Send + 'a) -> Box<dyn Read + Send + 'a> {
+        let rows = self.layout.rows().map(|stage| Box::new(stage) as Box<dyn Stage>);
+        let stages = self.steps.iter().map(|step| step.stage()).chain(rows);
+        stages.fold(Box::new(input), |input, stage| Box::new(Staged::new(input, stage)))
+    }
+
+    /// Whether the input has one record a line as it is, so that it can be read from any of them on.
+    pub fn is_by_lines(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// For an input that [is by lines](Plan::is_by_lines): the records at the start of `input`. `is_end`: no open quote will be closed.
+    pub fn records(&self, input: &[u8], is_end: bool) -> Records {
+        let mut lines = Vec::new();
+        match self.layout.rows().map(|mut stage| stage.step(input, is_end, &mut lines)) {
+            Some(Ok(used)) => Records { lines, used, is_before_header: false },
+            Some(Err(_)) => {
+                let ends = memchr::memchr_iter(b'\n', input).take(memchr::memchr_iter(b'\n', &lines).count());
+                Records { used: ends.last().map_or(0, |end| end + 1), lines, is_before_header: true }
+            }
+            None => Records { lines: input.to_vec(), used: input.len(), is_before_header: false },
+        }
+    }
+
+    /// What is recognised, in words; `None` for the usual lines.
+    pub fn describe(&self) -> Option<String> {
+        let title = self.title(&self.name);
+        match self.layout.describe() {
+            Some(fields) => Some(format!("{title} ({fields})")),
+            None => (!self.steps.is_empty()).then_some(title),
+        }
+    }
+
+    /// The `name` of the format, followed by the encoding unless that is UTF-8.
+    pub(super) fn title(&self, name: &str) -> String {
+        let name = if name.is_empty() { "NDJSON" } else { name };
+        let in_utf16 = if matches!(self.steps.first(), Some(Step::Utf16(_))) { " in UTF-16" } else { "" };
+        format!("{name}{in_utf16}")
+    }
+}

@@ -1,0 +1,126 @@
+//! Warns about counted records that may not mean what they are read as. This is the safety net for formats without rules of their own.
+
+use crate::Rejections;
+use crate::cells::record::{Cells, KIND, KindField, shown};
+use crate::detect::columns::Choice;
+use crate::mapping::OptionStyle;
+use crate::optional::Optional;
+use crate::options::Options;
+use crate::outcome::{HTTP_STATUSES, NO_RESPONSE, Status, Statuses};
+use crate::spans::Kind;
+use crate::stages::encoding::text;
+
+const MIXED: &str = "the counted records are of different kinds";
+
+/// What is checked in one input.
+#[derive(Debug, Clone)]
+pub struct Doubts {
+    option_style: OptionStyle,
+    is_load_test: bool,
+    /// The name of the status field, or else of the route's, if records with and without it should be reported.
+    request_field: Option<String>,
+    has_status_field: bool,
+    /// The field of which several values should be reported.
+    kind_field: Option<(KindField, String)>,
+}
+
+/// What the earlier records of a chunk were like.
+#[derive(Default)]
+pub struct Seen {
+    has_request_field: Option<bool>,
+    kind: Option<Vec<u8>>,
+}
+
+impl Doubts {
+    pub fn new(choice: &Choice, options: &Options) -> Doubts {
+        let may_be_mixed = choice.statuses.is_none() && options.filter.is_none();
+        Doubts {
+            option_style: options.mapping.voice,
+            is_load_test: choice.is_load_test,
+            request_field: choice
+                .status_name
+                .clone()
+                .or(choice.route_name.clone())
+                .filter(|_| may_be_mixed && choice.kind != Some(KindField::SpanKind)),
+            has_status_field: choice.status_name.is_some(),
+            kind_field: choice.kind.filter(|_| may_be_mixed).map(|kind| (kind, choice.names[KIND].clone())),
+        }
+    }
+
+    /// Checks a record that counts.
+    #[inline]
+    pub fn check(
+        &self,
+        cells: &Cells<'_>,
+        optional: &Optional<'_>,
+        statuses: Statuses,
+        seen: &mut Seen,
+        warnings: &mut Rejections,
+    ) {
+        let evidence = &optional.evidence;
+        if optional.lacks_weight() {
+            warnings.warn("sampled spans are counted without weights", || {
+                let option = OptionStyle::Both.option("weight-field", "tracestate");
+                format!("if your own sampler sets the rate in their tracestate, pass {option}.")
+            });
+        }
+        if evidence.has_only_status() && matches!(statuses, Statuses::Http | Statuses::Unknown) {
+            self.check_status(evidence.status, statuses, warnings);
+        }
+        if let Some(name) = &self.request_field {
+            let has_field = match self.has_status_field {
+                true => evidence.status != Status::Missing || !evidence.has_only_status(),
+                false => !optional.route().is_empty(),
+            };
+            if *seen.has_request_field.get_or_insert(has_field) != has_field {
+                warnings.warn(MIXED, || {
+                    format!(
+                        "only some have the field {name}. If the others are not requests, pass {}.",
+                        self.filter(name, "*")
+                    )
+                });
+            }
+        }
+        if let Some((field, name)) = &self.kind_field {
+            self.check_kind(*field, name, &cells[KIND], seen, warnings);
+        }
+    }
+
+    #[inline]
+    fn check_status(&self, status: Status, statuses: Statuses, warnings: &mut Rejections) {
+        match status {
+            Status::Missing | Status::Word(Some(_)) => {}
+            Status::Number(number) if HTTP_STATUSES.contains(&number) => {}
+            Status::Number(NO_RESPONSE) if self.is_load_test => {}
+            Status::Number(NO_RESPONSE) if statuses == Statuses::Http => warnings.warn("requests with status 0 count as failures", || {
+                format!("no response was sent. If they are WebSocket connections, pass {}.", self.option_style.option("exclude", "ROUTE"))
+            }),
+            Status::Number(_) | Status::Word(None) => warnings.warn("the status field has values that are not HTTP statuses", || {
+                let [field, errors] = [("status-field", "FIELD"), ("error-status", "LIST")].map(|(flag, value)| self.option_style.option(flag, value));
+                format!("with an unknown word or a number below 100, the outcome is unknown. Select another field with {field}, or list the failures with {errors}.")
+            }),
+        }
+    }
+
+    fn check_kind(&self, field: KindField, name: &str, kind: &[u8], seen: &mut Seen, warnings: &mut Rejections) {
+        let first = &seen.kind.get_or_insert_with(|| kind.to_vec())[..];
+        let is_handler = |kind: &[u8]| field == KindField::SpanKind && Kind::from_name(&text(kind)) != Kind::Other;
+        if first != kind && !(is_handler(first) && is_handler(kind)) {
+            warnings.warn(MIXED, || {
+                let [first, other] = [first, kind].map(|kind| shown(&text(kind)));
+                format!(
+                    "{name} is {first} in some, and {other} in others. To count one kind, pass {}.",
+                    self.filter(name, "VALUE")
+                )
+            });
+        }
+    }
+
+    fn filter(&self, name: &str, value: &str) -> String {
+        let condition = format!("{name}={value}");
+        match self.option_style {
+            OptionStyle::Flags => format!("--where '{}'", condition.replace('\'', r"'\''")),
+            style => style.option("where", &condition),
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Decides whether a request has failed, for all formats and protocols. The first row that applies decides:
+//!
+//! | evidence | outcome |
+//! |---|---|
+//! | a status among the user's [`ErrorStatuses`] | failure |
+//! | a `success` field, and then an `error` field | what the field says |
+//! | an exception, a failed span, a gRPC code that blames the server, a response that the server has cut off | failure |
+//! | no response, or an HTTP status of 500 or more | failure |
+//! | any other HTTP status, gRPC code or span status | success |
+//! | nothing, or a status of unknown meaning | unknown |
+
+use crate::json_members::entries;
+use hourmark_model::domain::{Outcome, STATUS_MAX};
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+/// The statuses that HTTP defines.
+pub const HTTP_STATUSES: RangeInclusive<u64> = 100..=599;
+
+/// What servers and clients log in place of a status if no response was sent.
+pub const NO_RESPONSE: u64 = 0;
+
+/// How spreadsheets, databases and languages spell a missing value.
+const MISSING: [&str; 13] =
+    ["", "-", "null", "none", "nil", "<nil>", r"\N", "na", "n/a", "#n/a", "<na>", "nan", "undefined"];
+
+/// gRPC's codes in the order of their numbers, and whether they blame the server. The others are like HTTP's 4xx.
+const GRPC_CODES: [(&str, bool); 17] = [
+    ("ok", false),
+    ("cancelled", false),
+    ("unknown", true),
+    ("invalidargument", false),
+    ("deadlineexceeded", true),
+    ("notfound", false),
+    ("alreadyexists", false),
+    ("permissiondenied", false),
+    ("resourceexhausted", false),
+    ("failedprecondition", false),
+    ("aborted", false),
+    ("outofrange", false),
+    ("unimplemented", true),
+    ("internal", true),
+    ("unavailable", true),
+    ("dataloss", true),
+    ("unauthenticated", false),
+];
+
+/// The same for the status of a span.
+const SPAN_CODES: [(&str, bool); 3] = [("unset", false), ("ok", false), ("error", true)];
+
+/// What the fields of one record say about the end of its request.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Evidence {
+    pub status: Status,
+    pub has_succeeded: Option<bool>,
+    /// What the `error` field says.
+    pub has_error: Option<bool>,
+    /// An empty error text leaves the decision to the status. Without a status, it is a success.
+    pub is_error_empty: bool,
+    /// Whether any further field reports a failure.
+    has_fault: Option<bool>,
+}
+
+/// The value of a status field.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub enum Status {
+    #[default]
+    Missing,
+    Number(u64),
+    /// Any other text, and whether it means a failure, if that is known.
+    Word(Option<bool>),
+}
+
+/// What the numbers in a status field are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Statuses {
+    /// The native format defines every number below 500 as a success, and ignores words.
+    Native,
+    Http,
+    /// A client's gRPC codes, of which only 0 is a success.
+    GrpcClient,
+    /// Nothing shows what numbers below 100 mean.
+    Unknown,
+}
+
+/// The statuses that a user counts as failures, such as `429,499` or `4xx`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ErrorStatuses(Vec<RangeInclusive<u16>>);
+
+impl Evidence {
+    /// Notes whether a further field reports a failure. One failure is enough.
+    pub fn add_fault(&mut self, has_failed: Option<bool>) {
+        self.has_fault = self.has_fault.max(has_failed);
+    }
+
+    /// Returns whether only the status says how the request has ended.
+    #[inline]
+    pub fn has_only_status(&self) -> bool {
+        self.has_succeeded.is_none() && self.has_error.is_none() && self.has_fault.is_none()
+    }
+
+    /// Applies the table, except for its first row.
+    #[inline(always)]
+    pub fn outcome(&self, statuses: Statuses) -> Outcome {
+        let implied = self.status.has_failed(statuses).max(self.has_fault).or(self.is_error_empty.then_some(false));
+        match self.has_succeeded.map(|has_succeeded| !has_succeeded).or(self.has_error).or(implied) {
+            None => Outcome::UNKNOWN,
+            has_failed => Outcome::new(self.status.number(), has_failed),
+        }
+    }
+}
+
+impl Status {
+    /// Reads a text that is not a number of zero or more.
+    #[cold]
+    pub fn of_word(text: &[u8]) -> Status {
+        // -1 stands for no response in HAProxy and in browsers.
+        const FAILURES: [&str; 6] = ["-1", "ko", "fail", "failed", "failure", "timeout"];
+        const SUCCESSES: [&str; 4] = ["success", "succeeded", "pass", "passed"];
+        // Outside of gRPC, these words may mean anything.
+        const UNCLEAR: [&str; 4] = ["unknown", "aborted", "cancelled", "canceled"];
+        match text {
+            _ if is_missing(text) => Status::Missing,
+            _ if is_any(text, &FAILURES) => Status::Word(Some(true)),
+            _ if is_any(text, &SUCCESSES) => Status::Word(Some(false)),
+            _ if is_any(text, &UNCLEAR) => Status::Word(None),
+            _ => Status::Word(span_has_failed(text).or_else(|| grpc_has_failed(text))),
+        }
+    }
+
+    #[inline]
+    pub fn number(self) -> Option<u64> {
+        if let Status::Number(number) = self { Some(number) } else { None }
+    }
+
+    /// Returns whether it means a failure; `None` if it means nothing that is known.
+    #[inline(always)]
+    pub fn has_failed(self, statuses: Statuses) -> Option<bool> {
+        match (self, statuses) {
+            (Status::Missing, _) | (Status::Word(_), Statuses::Native) => None,
+            (Status::Word(has_failed), _) => has_failed,
+            (Status::Number(code), Statuses::GrpcClient) => Some(code != 0),
+            (Status::Number(NO_RESPONSE), Statuses::Http) => Some(true),
+            (Status::Number(..100), Statuses::Http | Statuses::Unknown) => None,
+            (Status::Number(status), _) => Some(status >= 500),
+        }
+    }
+}
+
+impl ErrorStatuses {
+    /// Returns whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns a failure if `status` is one of them, and otherwise `outcome`.
+    #[inline]
+    pub fn apply(&self, status: Option<u64>, outcome: Outcome) -> Outcome {
+        let is_listed = |status: u16| self.0.iter().any(|range| range.contains(&status));
+        if status.is_some_and(|status| status.try_into().is_ok_and(is_listed)) {
+            Outcome::new(status, Some(true))
+        } else {
+            outcome
+        }
+    }
+}
+
+impl FromStr for ErrorStatuses {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<ErrorStatuses, Self::Err> {
+        const ITEMS_MAX: usize = 64;
+        let range = |item: &str| match item.trim().as_bytes() {
+            [class @ b'1'..=b'9', b'x' | b'X', b'x' | b'X'] => {
+                Some(u16::from(class - b'0') * 100).map(|first| first..=first + 99)
+            }
+            _ => item.trim().parse().ok().filter(|status| *status <= STATUS_MAX).map(|status| status..=status),
+        };
+        let ranges = text.split(',').map(range).collect::<Option<Vec<_>>>().filter(|ranges| ranges.len() <= ITEMS_MAX);
+        ranges
+            .map(ErrorStatuses)
+            .ok_or("expected up to 64 statuses or classes, separated by commas, such as 429,499 or 4xx")
+    }
+}
+
+impl fmt::Display for ErrorStatuses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let item = |range: &RangeInclusive<u16>| {
+            if range.len() == 1 { range.start().to_string() } else { format!("{}xx", range.start() / 100) }
+        };
+        f.write_str(&self.0.iter().map(item).collect::<Vec<_>>().join(","))
+    }
+}
+
+/// Returns whether a text stands for no value.
+pub fn is_missing(text: &[u8]) -> bool {
+    is_any(text, &MISSING)
+}
+
+/// Reads a `success` field. A spreadsheet saves booleans in upper case, and in its own language.
+#[inline]
+pub fn has_succeeded(text: &[u8]) -> Option<bool> {
+    if text == b"true" || is_any(text, &["true", "ok", "success", "1", "t", "yes", "wahr", "vrai", "verdadero"]) {
+        return Some(true);
+    }
+    is_any(text, &["false", "ko", "failure", "0", "f", "no", "falsch", "faux", "falso"]).then_some(false)
+}
+
+/// Reads an `error` field.
+pub fn has_error(text: &[u8]) -> Option<bool> {
+    (!is_missing(text)).then(|| !is_any(text, &["false", "f", "no", "0", "0.0"]))
+}
+
+/// Returns whether a JSON object or array says anything, unlike `[]` or `{"code": 0, "message": ""}`.
+#[cold]
+pub fn has_content(json: &str) -> bool {
+    let is_set = |value: &str| has_error(value.trim_matches(['{', '}', '[', ']', '"', ' ']).as_bytes()) == Some(true);
+    let mut has_value = false;
+    if entries(json, &mut |_, value| has_value |= is_set(value)) { has_value } else { is_set(json) }
+}
+
+/// Reads a gRPC code: `14`, `Unavailable` or `StatusCode.UNAVAILABLE`.
+pub fn grpc_has_failed(code: &[u8]) -> Option<bool> {
+    // Go and Envoy use the American spelling.
+    look_up(&GRPC_CODES, if code.eq_ignore_ascii_case(b"canceled") { b"cancelled" } else { code })
+}
+
+/// Like [`grpc_has_failed`] for a number.
+pub fn grpc_number_has_failed(code: u64) -> Option<bool> {
+    Some(GRPC_CODES.get(usize::try_from(code).ok()?)?.1)
+}
+
+/// Reads the status of a span: `2`, `Error` or `STATUS_CODE_ERROR`.
+pub fn span_has_failed(code: &[u8]) -> Option<bool> {
+    look_up(&SPAN_CODES, code)
+}
+
+/// Returns whether Envoy's response flags say that the upstream has failed, which can happen after a status of 200.
+pub fn envoy_was_cut_off(flags: &[u8]) -> bool {
+    flags.split(|byte| *byte == b',').any(|flag| matches!(flag, b"UC" | b"UR" | b"UT" | b"UPE"))
+}
+
+/// The same for HAProxy's termination state: the server or the proxy has ended the transfer of the data.
+pub fn haproxy_was_cut_off(state: &[u8]) -> bool {
+    matches!(state, [b'S' | b's' | b'P' | b'R' | b'I' | b'D', b'D', _, _])
+}
+
+/// Finds a code by its number, or by its name in any case.
+fn look_up(codes: &[(&str, bool)], code: &[u8]) -> Option<bool> {
+    let code = str::from_utf8(code).ok()?;
+    if let Ok(number) = code.trim_end_matches(".0").parse::<usize>() {
+        return Some(codes.get(number)?.1);
+    }
+    let name = code.trim_start_matches("STATUS_CODE_").trim_start_matches("StatusCode.");
+    let letters = || name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase());
+    codes.iter().find(|(known, _)| letters().eq(known.bytes())).map(|(_, has_failed)| *has_failed)
+}
+
+fn is_any(text: &[u8], words: &[&str]) -> bool {
+    words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
+}
