@@ -44,6 +44,9 @@ spec:
   replicas: 3
   serviceName: hourmark-nodes
   podManagementPolicy: Parallel
+  # A rolling update would wait only for /readyz, which can succeed before a node's replicas have caught up. To apply a change, delete one
+  # pod at a time, and wait until `hourmark status --check` succeeds. The null clears the default of an existing StatefulSet.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector: {matchLabels: *labels}
   template:
     metadata:
@@ -80,6 +83,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: DOMAIN
               value: hourmark-nodes.$(NAMESPACE).svc.cluster.local
+            # Uncomment this if the pods have IPv6 addresses.
+            #- {name: HOURMARK_HTTP_ADDR, value: "[::]:3600"}
           ports:
             - {name: http, containerPort: 3600}
             - {name: cluster, containerPort: 3601}
