@@ -22,7 +22,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Runs Kafka's own Java clients for kafka_source.py. Each line of stdin is a command with tab-separated arguments, and gets one line on
+ * Runs Kafka's own Java clients for the Kafka tests. Each line of stdin is a command with tab-separated arguments, and gets one line on
  * stdout when it is done. Any failure ends the process.
  */
 public class KafkaDriver {
@@ -54,10 +54,13 @@ public class KafkaDriver {
         this.admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
     }
 
-    /** `name` is a producer for send, commit and abort, and otherwise a topic. */
+    /** `name` is a producer for send, commit, abort and close, and otherwise a topic. */
     private String run(String command, String name, List<String> rest) throws Exception {
         switch (command) {
             case "create" -> admin.createTopics(List.of(new NewTopic(name, Integer.parseInt(rest.get(0)), (short) 1))).all().get();
+            case "create-on" -> createOn(name, rest.get(0), rest.subList(1, rest.size()));
+            case "delete" -> admin.deleteTopics(List.of(name)).all().get();
+            case "close" -> producers.remove(name).close();
             case "add-partitions" -> admin.createPartitions(Map.of(name, NewPartitions.increaseTo(Integer.parseInt(rest.get(0))))).all().get();
             case "delete-before" -> {
                 var partition = new TopicPartition(name, Integer.parseInt(rest.get(0)));
@@ -76,6 +79,14 @@ public class KafkaDriver {
             default -> throw new IllegalArgumentException("unknown command " + command);
         }
         return "";
+    }
+
+    /** Creates a topic with one partition. The first of the comma-separated brokers leads it. Each setting is NAME=VALUE. */
+    private void createOn(String topic, String brokers, List<String> settings) throws Exception {
+        var replicas = List.of(brokers.split(",")).stream().map(Integer::valueOf).toList();
+        var configs = new HashMap<String, String>();
+        settings.stream().map(setting -> setting.split("=")).forEach(pair -> configs.put(pair[0], pair[1]));
+        admin.createTopics(List.of(new NewTopic(topic, Map.of(0, replicas)).configs(configs))).all().get();
     }
 
     /** Spreads the values over the first partitions of a topic, and waits until all are acknowledged. */
