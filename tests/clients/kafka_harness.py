@@ -29,7 +29,7 @@ import harness
 import kafka_cluster
 
 SOURCES = Path(__file__).resolve().parent / "kafka_clients"
-CLIENTS = ["java", "kcat", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "franz-go", "sarama"]
+CLIENTS = ["java", "kcat", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "franz-go", "sarama", "kafka-go"]
 LEVEL_KAFKA = 6
 WAIT_SECONDS = 120
 
@@ -98,7 +98,7 @@ def install(name, tools):
             shutil.copy(SOURCES / file, directory)
         output(["npm", "install", "--loglevel", "error", "--no-audit", "--no-fund", "--ignore-scripts", "--prefer-offline"], cwd=directory)
         return ["node", directory / "client.cjs"]
-    if name in ["franz-go", "sarama"]:
+    if name in ["franz-go", "sarama", "kafka-go"]:
         # Without optimization, the first build is much faster.
         output(["go", "build", "-buildvcs=false", "-gcflags=all=-N -l", "-o", directory / "go-client"], cwd=SOURCES)
         return [directory / "go-client", name]
@@ -142,8 +142,8 @@ class Events:
 class ProxiedCluster(harness.Cluster):
     """Three nodes that advertise proxies as their Kafka addresses. It uses 30 ports."""
 
-    def __init__(self, port, directory):
-        super().__init__(3, port, str(directory))
+    def __init__(self, port, directory, flags=()):
+        super().__init__(3, port, str(directory), flags)
         self.proxies = Proxies()
         for node in self.nodes:
             node.extra += ["--kafka-addr", f"127.0.0.1:{node.http + 2}", "--advertise-kafka-addr", f"127.0.0.1:{node.http + 3}"]

@@ -47,6 +47,13 @@ BAD_VALUES = {
 }
 
 
+def wait_for_unacknowledged(events, cluster):
+    """A producer with acks=0 exits before its records are stored. The caller reports the records that never arrive."""
+    deadline = time.monotonic() + WAIT_SECONDS
+    while events.check(cluster.query)[0] < events.sent and time.monotonic() < deadline:
+        time.sleep(0.1)
+
+
 def send_with_every_codec(clients, cluster):
     rows, failures = [["client", "version", "codec", "idempotent", "sent", "counted"]], []
     for client in clients:
@@ -55,6 +62,8 @@ def send_with_every_codec(clients, cluster):
             events = Events(f"{client.name}-{codec}")
             settings = {} if codec == "default" else {"compression.type": codec}
             error = client.run("produce", cluster.brokers, events.topic, settings, events.take(RECORDS))
+            if client.name == "kafka-go" and not error:
+                wait_for_unacknowledged(events, cluster)
             counted, is_exact = events.check(cluster.query)
             traffic = cluster.proxies.topics[events.topic]
             # A client may leave a small batch uncompressed.
@@ -190,7 +199,9 @@ def main():
     clients = [Client(name, options.tools) for name in options.clients]
     with scratch_directory() as directory, contextlib.ExitStack() as stack:
         secured = SecuredNode(stack, options.port + 30, directory)
-        with ProxiedCluster(options.port, directory) as cluster:
+        # kafka-go only sends to topics that are listed by name.
+        topics = ["*", *(f"kafka-go-{codec}" for codec in ["default", *CODECS])]
+        with ProxiedCluster(options.port, directory, ["--kafka-topics", ",".join(topics)]) as cluster:
             cluster.wait_level(LEVEL_KAFKA)
             send_with_every_codec(clients, cluster)
         secured.require_keys()

@@ -1,4 +1,4 @@
-// franz-go and sarama, with the command line that kafka_harness.py describes after the library's name. They only produce.
+// franz-go, sarama and kafka-go, with the command line that kafka_harness.py describes after the library's name. They only produce.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/IBM/sarama"
+	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -33,9 +34,12 @@ func main() {
 	input, err := io.ReadAll(os.Stdin)
 	check(err)
 	values := strings.Split(strings.TrimSuffix(string(input), "\n"), "\n")
-	if library == "sarama" {
+	switch library {
+	case "sarama":
 		produceWithSarama(brokers, topic, codec, values)
-	} else {
+	case "kafka-go":
+		produceWithKafkaGo(brokers, topic, codec, values)
+	default:
 		produceWithFranz(brokers, topic, codec, values)
 	}
 }
@@ -74,6 +78,20 @@ func produceWithSarama(brokers []string, topic, codec string, values []string) {
 	}
 	check(producer.SendMessages(messages))
 	check(producer.Close())
+}
+
+// By default, this writer requests no acknowledgements.
+func produceWithKafkaGo(brokers []string, topic, codec string, values []string) {
+	writer := &kafka.Writer{Addr: kafka.TCP(brokers...), Topic: topic}
+	if codec != "" {
+		check(writer.Compression.UnmarshalText([]byte(codec)))
+	}
+	var messages []kafka.Message
+	for _, value := range values {
+		messages = append(messages, kafka.Message{Value: []byte(value)})
+	}
+	check(writer.WriteMessages(context.Background(), messages...))
+	check(writer.Close())
 }
 
 func check(err error) {
