@@ -97,7 +97,7 @@ impl Doubts {
             }),
             Status::Number(_) | Status::Word(None) => warnings.warn("the status field has values that are not HTTP statuses", || {
                 let [field, errors] = [("status-field", "FIELD"), ("error-status", "LIST")].map(|(flag, value)| self.option_style.option(flag, value));
-                format!("with an unknown word or a number below 100, the outcome is unknown. Select another field with {field}, or list the failures with {errors}.")
+                format!("with an unknown word or a number below 100, the outcome is unknown. Select another field with {field}, or list the numbers that are failures with {errors}.")
             }),
         }
     }

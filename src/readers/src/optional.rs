@@ -51,6 +51,8 @@ pub enum OptionalField {
     Upgrade,
     /// JMeter's thread name.
     Thread,
+    /// The messaging operation of a span.
+    Operation,
 }
 
 impl OptionalField {
@@ -213,6 +215,7 @@ impl<'a> Optional<'a> {
             OptionalField::Message if value.starts_with(b"Number of samples in transaction") => {
                 self.left_out = Some(LeftOut::Transaction);
             }
+            OptionalField::Operation if value == b"receive" => self.left_out = Some(LeftOut::QueuePoll),
             OptionalField::Cluster if value.starts_with(b"outbound|") => self.left_out = Some(LeftOut::OutboundSidecar),
             OptionalField::Cluster => self.is_inbound = value.starts_with(b"inbound|"),
             _ => {}

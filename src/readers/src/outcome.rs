@@ -116,12 +116,16 @@ impl Status {
     #[cold]
     pub fn of_word(text: &[u8]) -> Status {
         // -1 stands for no response in HAProxy and in browsers.
-        const FAILURES: [&str; 6] = ["-1", "ko", "fail", "failed", "failure", "timeout"];
+        const FAILURES: [&str; 9] =
+            ["-1", "ko", "fail", "failed", "failure", "timeout", "etimedout", "econnreset", "econnrefused"];
         const SUCCESSES: [&str; 4] = ["success", "succeeded", "pass", "passed"];
         // Outside of gRPC, these words may mean anything.
         const UNCLEAR: [&str; 4] = ["unknown", "aborted", "cancelled", "canceled"];
         match text {
             _ if is_missing(text) => Status::Missing,
+            // `503 Service Unavailable` or `5xx`.
+            [class @ b'1'..=b'5', b'0'..=b'9', b'0'..=b'9', b' ', ..]
+            | [class @ b'1'..=b'5', b'x' | b'X', b'x' | b'X'] => Status::Word(Some(*class == b'5')),
             _ if is_any(text, &FAILURES) => Status::Word(Some(true)),
             _ if is_any(text, &SUCCESSES) => Status::Word(Some(false)),
             _ if is_any(text, &UNCLEAR) => Status::Word(None),

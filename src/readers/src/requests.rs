@@ -3,7 +3,7 @@
 //! | record | rule |
 //! |---|---|
 //! | [`LeftOut::Filtered`] | it does not meet the user's condition |
-//! | [`LeftOut::Message`] | it has no response time, in a log with messages |
+//! | [`LeftOut::Message`] | it has no response time, in a log with messages, and is not a failed request |
 //! | [`LeftOut::Connection`] | a proxy has logged neither a method, a path nor a response |
 //! | [`LeftOut::OtherTimer`] | its logger is one of [`OTHER_TIMERS`] |
 //! | [`LeftOut::InnerSpan`], [`LeftOut::NestedSpan`], [`LeftOut::QueuePoll`] | see [`spans`](crate::spans) |
@@ -18,7 +18,7 @@ use crate::formats::jmeter_labels::Labels;
 use crate::left_out::LeftOut;
 use crate::optional::Optional;
 use crate::options::{FieldFilter, Options, RoutePattern};
-use crate::outcome::{NO_RESPONSE, is_missing};
+use crate::outcome::{NO_RESPONSE, Statuses, is_missing};
 use crate::spans::{Kind, SWITCHING_PROTOCOLS, is_excluded_as};
 use crate::stages::encoding::text;
 use std::borrow::Cow;
@@ -75,7 +75,7 @@ impl Requests {
         if self.filter.as_ref().is_some_and(|filter| !filter.matches(&text(&cells[FILTER]))) {
             return Some(LeftOut::Filtered);
         }
-        if self.has_messages && cells[VALUE].is_empty() {
+        if self.has_messages && cells[VALUE].is_empty() && !is_failed_request(optional) {
             return Some(LeftOut::Message);
         }
         if self.has_connections
@@ -128,4 +128,11 @@ impl Requests {
         };
         is_excluded_as(optional.route_kind, &self.exclude, optional.method(), &route, name)
     }
+}
+
+/// Without a response time, such a record is rejected. Leaving it out would hide a failure from a CI job.
+fn is_failed_request(optional: &Optional<'_>) -> bool {
+    optional.status().is_some()
+        && optional.evidence.status.has_failed(Statuses::Http) == Some(true)
+        && !optional.route().is_empty()
 }

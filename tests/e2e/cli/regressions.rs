@@ -91,3 +91,19 @@ fn errors_cannot_be_checked_if_the_format_omits_them() {
     };
     assert_eq!(["errors>0", "count<3"].map(code), [Some(1), Some(0)]);
 }
+
+#[test]
+fn a_short_run_that_is_slower_throughout_fails_at_any_percentile() {
+    for condition in ["p95>+10%", "route:p99>+10%", "p99.9>+10%"] {
+        assert_eq!(compare(&k6(30, &[("/cart", 20)]), &k6(30, &[("/cart", 200)]), condition).0, 1, "{condition}");
+    }
+}
+
+#[test]
+fn unknown_outcomes_are_reported_and_fail_if_they_are_the_majority() {
+    let run = k6(10, &[("/cart", 20)]);
+    for (unknown, expected) in [(1, 0), (9, 1)] {
+        let (code, output, _) = compare(&run, &run.replacen("\"200\"", "\"pending\"", unknown), "errors>0");
+        assert!(code == expected && output.contains(&format!("{unknown} of 10 requests is unknown")), "{output}");
+    }
+}

@@ -14,8 +14,8 @@ pub fn estimates(rows: &[Row]) -> Option<String> {
 pub fn overflow(overflowed: Option<bool>) -> Option<String> {
     (overflowed == Some(true)).then(|| {
         format!(
-            "note: an app exceeded the limit of {ROUTES_MAX} routes, so some events count in {} instead of their route; \
-             send route templates instead of URLs",
+            "note: some events count in {} instead of their route, because it was erased or the app exceeded the limit of \
+             {ROUTES_MAX} routes; to stay below the limit, send route templates instead of URLs",
             Route::OTHER
         )
     })

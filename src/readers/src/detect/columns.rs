@@ -340,9 +340,9 @@ impl Fields<'_> {
     fn is_part_of_duration(&self, column: usize) -> bool {
         let name = &self.columns[column].name;
         let is_related = |whole: &str, other: &str| {
-            other != name && matches!(other.strip_prefix(whole), Some("" | ".seconds" | ".nanos"))
+            other != name && matches!(other.strip_prefix(whole), Some("" | ".seconds" | ".secs" | ".nanos"))
         };
-        let whole = name.strip_suffix(".seconds").or(name.strip_suffix(".nanos"));
+        let whole = name.strip_suffix(".seconds").or(name.strip_suffix(".secs")).or(name.strip_suffix(".nanos"));
         whole.is_some_and(|whole| self.columns.iter().any(|other| is_related(whole, &other.name)))
     }
 

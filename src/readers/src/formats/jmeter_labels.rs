@@ -70,7 +70,8 @@ impl Sample<'_> {
             |rest: &[u8]| rest.starts_with(b"-") && rest.iter().all(|byte| *byte == b'-' || byte.is_ascii_digit());
         !self.is_transaction
             && self.label.strip_prefix(&*parent.label).is_some_and(is_suffix)
-            && self.starts_before_end_of(parent)
+            && (self.starts_before_end_of(parent)
+                || self.start_ms + self.elapsed_ms == parent.start_ms + parent.elapsed_ms)
     }
 
     fn starts_before_end_of(&self, other: &Sample<'_>) -> bool {

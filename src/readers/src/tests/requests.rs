@@ -36,6 +36,15 @@ fn all_formats_agree_on_outcomes_and_warnings() {
         ("status", "200 429 499 500 -1", "", "+++--", ""),
         ("status,error", "200, 404, 429, 499,false", "errors=429,499", "++--", ""),
         ("status", "399 400 499", "errors=4xx", "+--", ""),
+        ("status", "200 2xx 5xx ECONNRESET", "", "++--", ""),
+        ("status,error.message", "200, 200,boom", "", "+-", ""),
+        (
+            "span_id,kind,status_code,messaging.operation",
+            "a,Consumer,Unset,process b,Consumer,Error,receive",
+            "",
+            "+",
+            "",
+        ),
         ("status", "200 0", "", "+-", "status 0"),
         ("status", "0 14", "", "??", "not HTTP statuses"),
         ("status", "OK ERROR Unavailable pending", "", "+--?", "not HTTP statuses"),
@@ -173,4 +182,27 @@ fn rejected_logs_get_advice_that_helps() {
     for line in ["2026-12-22T20:00:00Z | INFO | GET /cart | took=14ms\n", "[web] 2026/12/22 - 20:00:00 | 200 | 1ms\n"] {
         assert_unread(line.repeat(5), "", &["unknown format", "--log-format"]);
     }
+}
+
+#[test]
+fn a_failure_late_in_a_log_is_counted_or_rejected_but_never_left_out() {
+    let line = |fields: &str| {
+        format!(r#"{{"time":"2026-12-22T20:00:00Z","level":"info","msg":"m","service":"shop","path":"/a",{fields}}}"#)
+            + "\n"
+    };
+    let head = line(r#""duration_ms":1,"status":200"#).repeat(200);
+    for fields in
+        [r#""duration_ms":1,"status":200,"grpc_status":14"#, r#""duration_ms":1,"status":"503 Service Unavailable""#]
+    {
+        assert_eq!(found(&(head.clone() + &line(fields)), "").totals, ["shop 201 1 201 1"], "{fields}");
+    }
+    for fields in [r#""status":504"#, r#""duration_ms":null,"status":504"#] {
+        assert_eq!(results((head.clone() + &line(fields)).as_bytes(), "").unwrap().1.rejected, 1, "{fields}");
+    }
+}
+
+#[test]
+fn the_parts_of_a_serde_duration_are_added() {
+    let line = r#"{"time":"2026-12-22T20:00:00Z","service":"shop","latency":{"secs":2,"nanos":5000000}}"#;
+    assert_eq!(found(line, "").totals, ["shop 1 0 2005 2005"]);
 }

@@ -11,6 +11,9 @@ use std::str::FromStr;
 /// A failed condition names at most this many apps or routes.
 const REASONS_MAX: usize = 20;
 
+/// With fewer requests beyond a percentile, chance can explain almost any change of it.
+const TAIL_REQUESTS_MIN: f64 = 5.0;
+
 /// A comparison that fails the run if it is true.
 #[derive(Debug, Clone)]
 pub struct Condition {
@@ -168,11 +171,8 @@ impl Condition {
             Some(baseline) => self.check_changes(&subjects, [baseline, run], sketch, &mut verdict),
             None => self.check_values(&subjects, run, sketch, &mut verdict),
         }
-        if verdict.reasons.is_empty()
-            && run.omits_failures
-            && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount)
-        {
-            verdict.cannot_check("", "the format omits requests without a response; use a condition on count");
+        if verdict.reasons.is_empty() && matches!(self.measure, Measure::ErrorRate | Measure::ErrorCount) {
+            verdict.note_unknown_outcomes(run, &subjects);
         }
         for lines in [&mut verdict.reasons, &mut verdict.notes].into_iter().filter(|lines| lines.len() > REASONS_MAX) {
             let more = lines.len() - REASONS_MAX;
@@ -180,6 +180,17 @@ impl Condition {
             lines.push(format!("and {more} more"));
         }
         Verdict { failed: !verdict.reasons.is_empty(), ..verdict }
+    }
+
+    /// Returns whether there are too few requests to test a percentile, but the median meets the condition beyond chance.
+    fn is_confirmed_by_median(&self, before: &Rollup, now: &Rollup, sketch: &SketchConfig) -> bool {
+        let Measure::Time(Statistic::Quantile(quantile)) = self.measure else { return false };
+        let tail = before.count().min(now.count()) as f64 * quantile.value().min(1.0 - quantile.value());
+        let median = Statistic::Quantile(Quantile::new(0.5).expect("0.5 is a quantile"));
+        let [from, to] = [before, now].map(|rollup| median.of(rollup, sketch).value);
+        tail < TAIL_REQUESTS_MIN
+            && (self.is_true)(&((to - from) / from), &self.limit)
+            && Measure::Time(median).differs(before, now, 1.0, sketch)
     }
 
     fn check_values(&self, subjects: &Subjects<'_>, run: &Run, sketch: &SketchConfig, verdict: &mut Verdict) {
@@ -225,7 +236,8 @@ impl Condition {
                     self.measure.text(from),
                     self.measure.text(to)
                 );
-                match self.measure.differs(before, now, run.span_ratio(baseline), sketch) {
+                let differs = self.measure.differs(before, now, run.span_ratio(baseline), sketch);
+                match differs || self.is_confirmed_by_median(before, now, sketch) {
                     true => verdict.reasons.push(change),
                     false => verdict.notes.push(format!("{change}, but chance can explain that")),
                 }
@@ -325,6 +337,21 @@ impl Verdict {
             return std::iter::once(format!("passed: --fail-if '{condition}'")).chain(notes).collect();
         }
         self.reasons.iter().map(|reason| format!("FAILED: --fail-if '{condition}': {reason}")).collect()
+    }
+
+    fn note_unknown_outcomes(&mut self, run: &Run, subjects: &Subjects<'_>) {
+        if run.omits_failures {
+            self.cannot_check("", "the format omits requests without a response; use a condition on count");
+        }
+        for (place, rollup) in subjects {
+            let unknown = rollup.count() - rollup.outcome_count();
+            let text = format!("the outcome of {unknown} of {} requests is unknown", rollup.count());
+            if unknown > rollup.outcome_count() {
+                self.cannot_check(place, &text);
+            } else if unknown > 0 {
+                self.notes.push(text + place);
+            }
+        }
     }
 
     fn cannot_check(&mut self, place: &str, why: &str) {

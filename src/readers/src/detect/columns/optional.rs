@@ -6,8 +6,8 @@ use crate::detect::tools::{
     GRPC_NAMES, LEVEL_NAMES, LOGGER_NAMES, MESSAGE_NAMES, METHOD_NAMES, ROUTE_NAMES, STATUS_NAMES, Tool, WEIGHT_NAMES,
 };
 use crate::optional::OptionalField::{
-    self, Error, Exception, GrpcStatus, Method, OtherApp, OtherError, Parent, Request, ResponseFlags, Route, Samples,
-    SpanStatus, Status, Success, Upgrade, Weight,
+    self, Error, Exception, GrpcStatus, Method, Operation, OtherApp, OtherError, Parent, Request, ResponseFlags, Route,
+    Samples, SpanStatus, Status, Success, Upgrade, Weight,
 };
 use crate::optional::request_parts;
 use crate::options::Options;
@@ -15,14 +15,18 @@ use crate::outcome::span_has_failed;
 use crate::spans::Kind;
 
 /// These fields are also read if only later records have them.
-const EXACT_NAMES: [(OptionalField, &str); 6] = [
+const EXACT_NAMES: [(OptionalField, &str); 7] = [
     (Route, "route"),
     (Method, "method"),
     (Status, "status"),
     (Error, "error"),
     (OtherError, "err"),
     (OtherError, "exception"),
+    (GrpcStatus, "grpc_status"),
 ];
+
+/// A table of spans may have a prefix before the names of attributes.
+const OPERATION_NAMES: [&str; 2] = ["messaging.operation", "messaging.operation.type"];
 
 impl Fields<'_> {
     /// Chooses the optional fields: those that the user names, those of the tool, those with the native names, then common names.
@@ -119,6 +123,15 @@ impl Fields<'_> {
             ),
             (Success, any(&["success"])),
             (GrpcStatus, any(GRPC_NAMES)),
+            (OtherError, self.exactly("error.message").filter(|at| !chosen.contains(&Some(*at)))),
+            (
+                Operation,
+                self.span_kind(chosen).and(
+                    self.columns
+                        .iter()
+                        .position(|column| OPERATION_NAMES.iter().any(|name| column.name.ends_with(name))),
+                ),
+            ),
             (Upgrade, any(&["httpupgrade"])),
             (Parent, self.span_kind(chosen).and(any(&["parentspanid", "parentid"]))),
         ]);

@@ -113,11 +113,13 @@ fn cell(value: &str) -> Cow<'_, [u8]> {
     }
 }
 
-/// Reads a Protocol Buffers duration, such as `{"seconds": "1", "nanos": 5}`, as a number with a unit. A part that is 0 can be missing.
+/// Reads a duration of Protocol Buffers or serde, such as `{"seconds": "1", "nanos": 5}`, as a number with a unit. A part that is 0 can be missing.
 fn duration(object: &str) -> Option<String> {
     let mut total_ns = Some(0_u64);
     entries(object, &mut |name, value| {
-        let factor = [("seconds", 1_000_000_000), ("nanos", 1)].into_iter().find(|(part, _)| *part == name);
+        let factor = [("seconds", 1_000_000_000), ("secs", 1_000_000_000), ("nanos", 1)]
+            .into_iter()
+            .find(|(part, _)| *part == name);
         total_ns = factor
             .and_then(|(_, factor)| scalar(value).parse::<u64>().ok()?.checked_mul(factor)?.checked_add(total_ns?));
     });
