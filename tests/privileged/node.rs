@@ -8,9 +8,8 @@ const T: &str = "2026-03-01T10:15:03.123Z";
 #[test]
 fn a_full_disk_refuses_writes_at_once_serves_reads_and_recovers() {
     let test = "node::a_full_disk_refuses_writes_at_once_serves_reads_and_recovers";
-    // Room for 15,000 rows and three log segments. Each request's checkpoint is as large as the request, so if aggregation falls behind,
-    // the backlog and its checkpoints fill two segments, and the first can be purged only after a third exists.
-    on_small_disk(test, "256m", |disk| {
+    // Room for two log segments and 15,000 rows; sled writes one or more pages for each row before it frees any.
+    on_small_disk(test, "160m", |disk| {
         let logs = tempfile::tempdir().unwrap();
         let mut node = Node::new(logs.path(), "n1", None, &["--partitions", "1", "--segment-bytes", "56mib"]);
         node.set("--data-dir", &disk.join("n1").display().to_string());

@@ -6,6 +6,8 @@
 //! - Bulk appends wait while the backlog exceeds the limit, however long that takes. While queries arrive, their limit is much lower.
 //! - Live appends count only their own bytes against the limit, so bulk appends never make them wait. Above the limit they slow down,
 //!   but never stop.
+//! - The limit is at most a quarter of a log segment. On a full disk, the last segment is reserved for what the reader writes about the
+//!   backlog, and only after that can older segments be purged.
 
 use cluster_base::{Offset, ReaderPosition};
 use std::collections::VecDeque;
@@ -68,9 +70,15 @@ pub(super) struct Lag {
     steps: VecDeque<(Instant, usize)>,
     /// When the pause after the last round with live appends ends. It applies only above the limit.
     trickle_at: Option<Instant>,
+    limit_bytes_max: Option<usize>,
 }
 
 impl Lag {
+    /// Caps the limit, however fast the reader is.
+    pub fn up_to(bytes: usize) -> Lag {
+        Lag { limit_bytes_max: Some(bytes), ..Lag::default() }
+    }
+
     /// Records that a round begins.
     pub fn begin(&mut self, size: Size, now: Instant) {
         self.in_flight.add(size);
@@ -134,7 +142,8 @@ impl Lag {
     fn exceeds_limit(&self, bytes: usize) -> bool {
         self.reader.offset.is_some()
             && bytes > LIMIT_BYTES_MIN
-            && bytes > self.steps.iter().map(|(_, bytes)| bytes).sum()
+            && (bytes > self.steps.iter().map(|(_, bytes)| bytes).sum()
+                || self.limit_bytes_max.is_some_and(|max| bytes > max))
     }
 }
 
@@ -230,5 +239,12 @@ mod tests {
         lag.reader_at(awaited(last), now);
         assert!(!lag.holds_bulk());
         assert_eq!((lag.unread, lag.steps.len()), (Size::default(), 1));
+    }
+
+    #[test]
+    fn even_a_fast_reader_gets_no_backlog_beyond_the_reserved_room() {
+        let fast = || lag(at(7), &[bulk(LIMIT_BYTES_MIN); 10], Instant::now());
+        let holds = |rounds: usize| Lag { limit_bytes_max: Some(rounds * LIMIT_BYTES_MIN), ..fast() }.holds_bulk();
+        assert_eq!([2, 3].map(holds), [true, false]);
     }
 }

@@ -96,7 +96,10 @@ impl Replica {
         let tasks = &context.environment.tasks;
         let handles = vec![
             tasks.spawn("leadership", watch_leadership(inner.clone())),
-            tasks.spawn("rounds", rounds::run(inner.group.clone(), inner.reader.subscribe(), arrivals)),
+            tasks.spawn(
+                "rounds",
+                rounds::run(inner.group.clone(), inner.reader.subscribe(), arrivals, context.log.payload_bytes_max()),
+            ),
             tasks.spawn("read-barrier", read_barrier::run(inner.group.clone(), requests)),
             tasks.spawn("purge", purge(inner.clone())),
         ];

@@ -199,16 +199,18 @@ pub(super) async fn run(
     group: Arc<Group>,
     reader: watch::Receiver<ReaderPosition>,
     arrivals: mpsc::UnboundedReceiver<Proposal>,
+    backlog_bytes_max: usize,
 ) {
-    run_rounds(arrivals, reader, |round| run_round(&group, round)).await;
+    run_rounds(arrivals, reader, Lag::up_to(backlog_bytes_max), |round| run_round(&group, round)).await;
 }
 
 async fn run_rounds<R: Future<Output = Round>>(
     mut arrivals: mpsc::UnboundedReceiver<Proposal>,
     mut reader: watch::Receiver<ReaderPosition>,
+    lag: Lag,
     run_round: impl Fn(Vec<Proposal>) -> R,
 ) {
-    let mut waiting = Waiting::default();
+    let mut waiting = Waiting { lag, ..Waiting::default() };
     let mut rounds = FuturesUnordered::new();
     let mut arrived = Vec::new();
     loop {
@@ -339,7 +341,7 @@ mod tests {
         let rounds = std::cell::RefCell::new(Vec::new());
         let start = Instant::now();
         let (_, reader) = watch::channel(ReaderPosition::default());
-        let turns = run_rounds(taken, reader, async |proposals| {
+        let turns = run_rounds(taken, reader, Lag::default(), async |proposals| {
             let round = Round::begin(&proposals);
             rounds.borrow_mut().push((start.elapsed().as_millis(), proposals.len()));
             sleep_until(round.began + Duration::from_millis(4)).await;

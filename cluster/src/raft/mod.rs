@@ -1,5 +1,5 @@
 //! Consensus, by openraft. Only this folder uses it directly. It is pinned to 0.10.0-alpha.37: its interface changes between alphas, and
-//! the stable 0.10.2 asks for a version of `openraft-rt` that is not available.
+//! with 0.10.2 the simulator does not find the planted bugs `leader-restore` and `hands-over-blindly`.
 //!
 //! What safety rests on, and where it is ensured:
 //!

@@ -31,7 +31,7 @@ impl Leader {
         let leader = Leader { arrivals, reader, credit, log: RefCell::new(vec![0]), speed: Cell::new(speed) };
         tokio::select! {
             biased;
-            () = run_rounds(taken, leader.reader.subscribe(), |round| leader.replicate(round)) => unreachable!(),
+            () = run_rounds(taken, leader.reader.subscribe(), Default::default(), |round| leader.replicate(round)) => unreachable!(),
             () = leader.read() => unreachable!(),
             outcome = story(&leader) => outcome,
         }
