@@ -3,6 +3,7 @@
 use super::Arguments;
 use super::chunk::{Body, Chunker, LARGE_BODY_BYTES, Piece};
 use super::contents::Contents;
+use super::halves;
 use super::input::Input;
 use super::ledger::Ledger;
 use super::pipe::Stop;
@@ -204,9 +205,9 @@ impl Flow<'_> {
         Failure::new(Exit::Failed, message).into()
     }
 
-    /// Whether the bodies are large although the user has not asked for that.
-    fn has_chosen_large_bodies(&self) -> bool {
-        self.body_bytes == LARGE_BODY_BYTES && self.arguments.body_bytes.is_none()
+    /// Whether this is the first of large bodies that the user has not asked for. See [`Abort::NeedsSmallBodies`].
+    fn may_fall_back(&self, piece: u64) -> bool {
+        piece == 0 && self.body_bytes == LARGE_BODY_BYTES && self.arguments.body_bytes.is_none()
     }
 
     /// The last piece that may be sent now.
@@ -248,7 +249,11 @@ impl Flow<'_> {
         if !is_its_turn {
             return Done { piece, body, position, result: None };
         }
-        let result = self.sender.send(piece, prepared, layout).await.map(|receipt| {
+        let result = match self.may_fall_back(piece) {
+            true => self.sender.send(piece, prepared, layout).await,
+            false => halves::send(self.sender, piece, prepared, &body.bytes, layout).await,
+        };
+        let result = result.map(|receipt| {
             let contents = contents.without_rejected(&receipt, &body.bytes, layout);
             (receipt, contents)
         });
@@ -308,7 +313,7 @@ impl Flow<'_> {
         };
         let is_sequence_rejected = matches!(&error, Error::Refused(response) if response.code.starts_with("sequence_"));
         let is_too_large = matches!(&error, Error::Refused(response) if response.status == 413);
-        if (is_sequence_rejected || is_too_large) && piece == 0 && self.has_chosen_large_bodies() {
+        if (is_sequence_rejected || is_too_large) && self.may_fall_back(piece) {
             return Err(Abort::NeedsSmallBodies);
         }
         if is_sequence_rejected && self.is_of_content {
@@ -326,11 +331,6 @@ impl Flow<'_> {
                             same input, a new ID would count events twice: use its version of Hourmark and its --body-bytes \
                             instead. A large file without --producer is sent with --body-bytes 16MiB.";
                 Failure::new(Exit::Failed, format!("{error}\n{hint}"))
-            }
-            _ if is_too_large && self.body_bytes == LARGE_BODY_BYTES => {
-                let hint =
-                    "Undo the import with `hourmark erase --file`, and send the file with --again --body-bytes 1MiB.";
-                return Err(Abort::Final(Failure::new(Exit::Failed, format!("{}: {error}\n{hint}", self.name))));
             }
             // Not [`Exit::Usage`]: no flag is wrong if a node rejects events.
             _ => Failure::new(Exit::Failed, error.to_string()),

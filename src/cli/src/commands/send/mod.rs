@@ -19,6 +19,7 @@ mod encode;
 mod fields;
 mod flow;
 mod follow;
+mod halves;
 mod input;
 mod ledger;
 mod lines;

@@ -26,6 +26,7 @@ pub enum Compression {
 }
 
 /// Sends one body and waits for its receipt.
+#[derive(Clone)]
 pub struct Sender<'a> {
     pub client: &'a Client,
     pub producer: String,

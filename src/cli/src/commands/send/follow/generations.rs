@@ -4,6 +4,7 @@ use super::log_file::{self, History, LogFile, Name};
 use super::track::{Fit, Track};
 use crate::process::tell;
 use hourmark_readers::Plan;
+use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -29,6 +30,8 @@ pub struct Generation {
     pub held_since: Option<Instant>,
     /// Since when no file in the directory is seen to have it.
     missed_since: Option<Instant>,
+    /// Whether it was found under a name that rotation may give.
+    was_recognized: bool,
 }
 
 /// The generations of a log, the oldest first.
@@ -40,11 +43,21 @@ pub struct Generations {
     untracked: Vec<(u64, Instant)>,
     /// When the directory was looked at, and the inode at the log's path then.
     surveyed: Option<(Instant, Option<u64>)>,
+    /// Whether the user was told that rotated files may be missed.
+    has_warned: bool,
 }
 
 impl Generation {
     fn new(track: Track, file: Option<LogFile>) -> Generation {
-        Generation { track, file, plan: None, read_at: Instant::now(), held_since: None, missed_since: None }
+        Generation {
+            track,
+            file,
+            plan: None,
+            read_at: Instant::now(),
+            held_since: None,
+            missed_since: None,
+            was_recognized: false,
+        }
     }
 
     /// Whether a file with its inode still has it.
@@ -62,7 +75,7 @@ impl Generations {
         // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
         let known = tracks.iter().filter(|track| track.has_events);
         let all = known.map(|track| Generation::new(track.clone(), None)).collect();
-        Generations { log, history, all, untracked: Vec::new(), surveyed: None }
+        Generations { log, history, all, untracked: Vec::new(), surveyed: None, has_warned: false }
     }
 
     pub fn tracks(&self) -> Vec<Track> {
@@ -92,6 +105,7 @@ impl Generations {
             generation.missed_since =
                 unplaced.contains(&number).then(|| generation.missed_since.unwrap_or_else(Instant::now));
         }
+        self.warn_of_unknown_rotation();
         let mut lost = 0;
         for number in unplaced {
             let Generation { track, file, read_at, missed_since, .. } = &mut self.all[number];
@@ -118,6 +132,27 @@ impl Generations {
         }
         self.adopt(files);
         Ok(())
+    }
+
+    /// An open file is read to its end wherever it goes. A file that goes the same way before it was opened is never seen.
+    fn warn_of_unknown_rotation(&mut self) {
+        let mut is_unknown = false;
+        let mut similar_names = BTreeSet::new();
+        for Generation { track, file, missed_since, was_recognized, .. } in &mut self.all {
+            let Some(file) = file.as_ref().filter(|file| track.has_events && !file.is_current) else { continue };
+            *was_recognized |= file.name != Name::Other;
+            is_unknown |= !*was_recognized && missed_since.is_none_or(|since| since.elapsed() >= SURVEY_EVERY);
+            if let Name::Similar(pattern) = file.name {
+                similar_names.insert(pattern);
+            }
+        }
+        if (is_unknown || similar_names.len() > 1) && !std::mem::replace(&mut self.has_warned, true) {
+            tell(format_args!(
+                "warning: the rotated files of {} cannot be recognized, so lines are not counted if it is rotated twice \
+                 during an outage; keep them in its directory under its name with a number or a time, as text, gzip or zstd",
+                self.log.display()
+            ));
+        }
     }
 
     fn find_by_inode(&mut self, number: usize, files: &mut Vec<LogFile>) -> bool {
@@ -149,7 +184,7 @@ impl Generations {
         true
     }
 
-    /// Whether rotation has given a name. That it numbers files before their extension is known once a generation has turned up so.
+    /// Whether rotation has given a name. That it gives a similar name is known once a generation has turned up under one.
     fn is_rotated(&mut self, name: Name) -> bool {
         let shows_it = |Generation { track, file, .. }: &mut Generation| {
             track.has_events
@@ -213,5 +248,41 @@ mod tests {
         let mut generations = Generations::new(directory.path().join("app.log"), History::default(), &[unread]);
         generations.survey().unwrap();
         assert!(generations.all.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn files_that_were_rotated_during_an_outage_are_found_or_warned_of() {
+        for (pattern, is_found) in [
+            ("app-2026-12-28T21-47-1#.671-size.log", true),
+            ("app-2026-12-2#-daily.log", true),
+            ("app.log.#.old", true),
+            ("app.#.log", true),
+            ("2026122#-app.log", true),
+            ("archive-#", false),
+            ("old/app.log.#", false),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = |name: &str| directory.path().join(name);
+            std::fs::create_dir(path("old")).unwrap();
+            std::fs::write(path("app.log"), "first\n").unwrap();
+            let mut generations = Generations::new(path("app.log"), History::default(), &[]);
+            generations.survey().unwrap();
+            generations.all[0].track.advance(b"first\n");
+            generations.all[0].track.has_events = true;
+            for number in ["1", "2"] {
+                std::fs::rename(path("app.log"), path(&pattern.replace('#', number))).unwrap();
+                std::fs::write(path("app.log"), format!("after {number}\n")).unwrap();
+            }
+            std::fs::write(path("app-errors.log"), "another log\n").unwrap();
+            for _ in 0..2 {
+                generations.survey().unwrap();
+                tokio::time::advance(SURVEY_EVERY).await;
+            }
+            assert_eq!(
+                (generations.all.len(), generations.has_warned),
+                (2 + usize::from(is_found), !is_found),
+                "{pattern}"
+            );
+        }
     }
 }

@@ -10,6 +10,9 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
 
+/// What Caddy appends to the time in the name of a rotated file.
+const REASONS: [&str; 3] = ["-size", "-time", "-manual"];
+
 /// An open file.
 pub struct LogFile {
     pub path: PathBuf,
@@ -176,10 +179,11 @@ fn is_compressed_name(path: &Path) -> bool {
 /// What the name of a file says about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Name {
-    /// Rotation gives it: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03.log`.
+    /// Rotation gives it: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03-size.log`.
     Rotated,
-    /// Rotation gives it, but it may be the log of another process: `access.1.log`, `access-2.log`. With the byte before the number.
-    Numbered(u8),
+    /// Rotation may give it, but it may be the log of another process: `access-2.log`, `access.log.3.old`. With a hash of the name
+    /// without its digits.
+    Similar(u64),
     Other,
 }
 
@@ -201,8 +205,12 @@ impl Name {
         let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
         match name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)) {
             _ if name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1)) => Name::Rotated,
-            Some(mark) if is_mark(mark, 8) => Name::Rotated,
-            Some(mark) if is_mark(mark, 1) => Name::Numbered(mark.as_bytes()[0]),
+            Some(mark) if is_mark(REASONS.iter().find_map(|reason| mark.strip_suffix(reason)).unwrap_or(mark), 8) => {
+                Name::Rotated
+            }
+            _ if name != log && name.contains(stem) && name.contains(extension) => {
+                Name::Similar(xxh3_64(name.replace(char::is_numeric, "").as_bytes()))
+            }
             _ => Name::Other,
         }
     }
