@@ -83,8 +83,6 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: DOMAIN
               value: hourmark-nodes.$(NAMESPACE).svc.cluster.local
-            # Uncomment this if the pods have IPv6 addresses.
-            #- {name: HOURMARK_HTTP_ADDR, value: "[::]:3600"}
           ports:
             - {name: http, containerPort: 3600}
             - {name: cluster, containerPort: 3601}

@@ -211,9 +211,13 @@ fn an_interrupted_backup_leaves_no_lock() {
 
 #[test]
 fn a_wrong_key_bucket_or_region_is_not_retried() {
-    for (status, expected) in
-        [(401, "401 Unauthorized"), (403, "403 Forbidden"), (404, "404 Not Found"), (301, "region")]
-    {
+    for (status, expected) in [
+        (400, "400 Bad Request"),
+        (401, "401 Unauthorized"),
+        (403, "403 Forbidden"),
+        (404, "404 Not Found"),
+        (301, "region"),
+    ] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut command = Command::new(binary());
         command.args(["verify", "s3://bucket"]).env_clear();
@@ -372,4 +376,45 @@ fn the_runbook_recovers_from_the_loss_of_two_of_three_nodes() {
     assert_eq!(sample.send(&nodes[2], ""), [0, APPS * EVENTS_PER_APP]);
     assert_eq!(nodes[0].post_surely("p", 1, &last.to_string()).body["duplicate"], 1);
     assert_eq!(nodes[0].query("/v1/apps/app-1/summary")["count"], EVENTS_PER_APP + 1);
+}
+
+#[test]
+fn a_restore_says_what_is_damaged_has_expired_or_was_not_loaded() {
+    let (original, restored) = (single(&[]), single(&[]));
+    let (old, new) = (&original.nodes[0], &restored.nodes[0]);
+    [old, new].into_iter().for_each(Node::wait_for_breakdowns);
+    let directory = original.directory.path().join("backup");
+    let target = directory.to_str().unwrap();
+    for (app, days) in [("lost", 30), ("expired", 20), ("kept", 10)] {
+        let event =
+            json!({"app_id": app, "timestamp": Timestamp::now().as_second() - days * 86_400, "response_time_ms": 1});
+        old.post_surely(app, 0, &event.to_string());
+        run(old, "", 0, &["backup", target]);
+    }
+    let list =
+        || serde_json::from_str::<Value>(&run(old, "", 0, &["backup", target, "--list"])).unwrap()["backups"].take();
+    let all = list();
+    assert_eq!(json!([all[0]["events"], all[2]["events"]]), json!([3, 1]));
+    run(old, "", 0, &["backup", target, "--prune", "--keep", "1"]);
+    assert_eq!(list(), json!([all[0]]));
+    assert!(run(new, "", 1, &["restore", target, "--retention", "1d"]).contains("all 3 events"));
+
+    let file = fs::read(directory.join(format!("backups/{}.json", all[0]["backup"].as_str().unwrap()))).unwrap();
+    let manifest = &serde_json::from_slice::<Value>(&file).unwrap()["manifest"];
+    let oldest = manifest["inventory"]["chunks"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .position(|chunk| !chunk["period"].is_null())
+        .unwrap();
+    fs::remove_file(directory.join("chunks").join(manifest["chunks"][oldest]["sha256"].as_str().unwrap())).unwrap();
+    let command = ["restore", target, "--retention", "15d", "--skip-damaged"];
+    assert!(run(new, "", 1, &command[..4]).contains("--skip-damaged"));
+    let summary = run(new, "", 0, &command);
+    for part in [r#"of \"lost\""#, "1 events are missing", "1 events are older"] {
+        assert!(summary.contains(part), "{summary}");
+    }
+    assert_eq!(query(new, "", "/v1/settings")["retention"], "15d");
+    run(new, "", 0, &["erase", "kept", "--yes"]);
+    assert!(run(new, "", 1, &command).contains("nothing has changed"));
 }

@@ -144,3 +144,49 @@ fn metadata_lists_the_advertised_addresses_of_the_live_nodes() {
     cluster.nodes[0].signal("KILL");
     wait_for(&["localhost:9001", "localhost:9002"]);
 }
+
+#[test]
+fn status_shows_a_node_with_another_mapping_and_what_it_has_discarded() {
+    let directory = tempfile::tempdir().unwrap();
+    let ports = [reserve_address(), reserve_address()];
+    let mut first =
+        Node::new(directory.path(), "n1", None, &[TOPICS, "--kafka-addr", &ports[0], "--kafka-value=took_ms"]);
+    first.start();
+    let mut second = Node::new(directory.path(), "n2", Some(&first.cluster), &[TOPICS, "--kafka-addr", &ports[1]]);
+    second.start();
+    for port in &ports {
+        eventually("an acknowledgement", || {
+            (Connection::open(port).produce(&[("shop", r#"{"took_ms":1}"#)]) == ErrorCode::NONE).then_some(())
+        });
+    }
+    let stderr = eventually("a failed check", || {
+        let ran = hourmark(&["status", "--check", "--server", &first.http]);
+        String::from_utf8(ran.stderr)
+            .ok()
+            .filter(|text| ran.status.code() == Some(1) && text.contains("mappings differ"))
+    });
+    for part in [
+        r#"kafka_value is "took_ms" on n1, but not set on n2"#,
+        "n2 has discarded 1 of 1",
+        "n1: 1 of 1 records lack the app field",
+    ] {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+    assert_eq!(second.metric(r#"kafka_records_total{source="",kind="discarded"}"#), Some(1.0));
+    assert_ne!(first.metric("kafka_mapping_checksum"), second.metric("kafka_mapping_checksum"));
+    eventually("a warning", || second.told().contains("discarded invalid Kafka records").then_some(()));
+}
+
+#[test]
+fn a_batch_that_a_quota_can_never_admit_gets_an_error_that_no_client_retries() {
+    let port = reserve_address();
+    let cluster = single(&[TOPICS, "--kafka-addr", &port]);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    let admin = run(node, "key create ops --can admin");
+    let key = run(node, &format!("key create shop --can write --new-apps-per-hour 1 --key {admin}"));
+    let produce = || Connection::log_in(&port, &key).produce(&[("a", VALID), ("b", VALID)]);
+    let error =
+        eventually("a final error", || Some(produce()).filter(|error| *error != ErrorCode::NOT_ENOUGH_REPLICAS));
+    assert_eq!(error, ErrorCode::INVALID_RECORD);
+}

@@ -4,6 +4,7 @@
 mod backup;
 mod bad_records;
 mod breakdowns;
+mod buckets;
 mod cli;
 mod clients;
 mod cluster;
@@ -22,6 +23,7 @@ mod route_names;
 mod schema_check;
 mod security;
 mod single_node;
+mod size_limits;
 mod sources;
 mod streaming;
 mod support;

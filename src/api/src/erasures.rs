@@ -1,6 +1,8 @@
 //! The requests and responses of the routes that erase. The command line uses the same types.
 
+use hourmark_model::domain::parse_duration;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 use utoipa::ToSchema;
 
 /// The most ranges of one [`EraseRequest`].
@@ -8,6 +10,27 @@ pub const RANGES_MAX: usize = 10_000;
 
 /// How a retention without an end is written.
 pub const FOREVER: &str = "forever";
+
+/// Reads a retention as a number of hours; `None` for [`FOREVER`].
+///
+/// Minutes are rejected even if they add up to whole hours, because someone who writes `60m` may mean months.
+pub fn parse_retention(text: &str) -> Result<Option<u32>, String> {
+    if text == FOREVER {
+        return Ok(None);
+    }
+    let mut units = text.split(|letter: char| !letter.is_alphabetic()).filter(|unit| !unit.is_empty());
+    let has_only_large_units = units.all(|unit| unit.starts_with(['h', 'd', 'w']));
+    let hours = parse_duration(text).filter(|_| has_only_large_units).and_then(whole_hours).filter(|hours| *hours > 0);
+    hours.map(Some).ok_or_else(|| {
+        format!("{text:?} is not a valid retention: use whole hours or days, such as 36h or 90d, or {FOREVER}")
+    })
+}
+
+/// Returns the hours of a duration that has no smaller part.
+fn whole_hours(duration: Duration) -> Option<u32> {
+    let hours = u32::try_from(duration.as_secs() / 3600).ok()?;
+    (Duration::from_hours(hours.into()) == duration).then_some(hours)
+}
 
 /// A request to erase time ranges of apps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

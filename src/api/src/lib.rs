@@ -8,6 +8,7 @@ mod admin;
 mod bad_records;
 pub mod csv;
 mod erasures;
+mod records;
 mod settings;
 mod sources;
 mod templates;
@@ -21,7 +22,8 @@ pub use admin::{
     QuarantineResponse, QuarantinedEntry, SecurityResponse, SettingsResponse,
 };
 pub use bad_records::{BadRecordResponse, BadRecordsResponse};
-pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX};
+pub use erasures::{AppRange, EraseRequest, EraseResponse, FOREVER, RANGES_MAX, parse_retention};
+pub use records::{ProducerRecords, SourcePreview, SourceRecords};
 pub use settings::{ChangeableSettings, OFF, Settings, SettingsChange, SettingsUpdate};
 pub use sources::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,

@@ -26,7 +26,7 @@ pub struct SourceRequest {
     pub ca: Option<String>,
     /// The login, if the brokers require one.
     pub sasl: Option<SaslRequest>,
-    /// The field mapping. The names are those of the parameters of `POST /v1/events`.
+    /// The field mapping. The names are those of the parameters of `POST /v1/events`. `since` leaves out the events before an hour.
     #[serde(default)]
     #[schema(example = json!({"app": "service", "unit": "s"}))]
     pub fields: BTreeMap<String, String>,

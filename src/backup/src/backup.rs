@@ -4,9 +4,10 @@
 
 use crate::buffers::{Buffers, Place};
 use crate::chunk::{Chunk, ChunkReference};
-use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, Page, Source};
+use crate::cluster::{ClusterError, EXPORT_IDLE_MAX, Export, Metadata, Page, Source};
 use crate::error::Error;
 use crate::hash::Sha256;
+use crate::inventory::{AppNumbers, Contents};
 use crate::lock::{Lock, Purpose};
 use crate::manifest::Manifest;
 use crate::name;
@@ -18,7 +19,7 @@ use futures::channel::mpsc::{self, Sender};
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
-use hourmark_model::format::{PartitionHead, Record, RecordTotals};
+use hourmark_model::format::{PartitionHead, Record, RecordTotals, SourceDefinitions};
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Mutex;
@@ -78,16 +79,21 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
         turn: Semaphore::new(1),
         stored,
         queued: Mutex::default(),
+        apps: Mutex::default(),
         reused: Mutex::default(),
         chunks_repaired: AtomicU64::new(0),
         bytes_read: AtomicU64::new(0),
         chunks_written: AtomicU64::new(0),
         bytes_written: AtomicU64::new(0),
     };
+    let earlier = context.call(|| source.metadata()).await?;
     let copies = transfer.copy_all().await?;
-    let metadata = context.call(|| source.metadata()).await?;
+    let mut metadata = context.call(|| source.metadata()).await?;
+    metadata.warnings.extend(corrected_sources(&earlier, &metadata));
     let (partitions, totals, chunks) = combine(copies);
-    let manifest = Manifest { name, began_ms, metadata, partitions, totals, chunks };
+    let (chunks, contents) = chunks.into_iter().unzip();
+    let inventory = transfer.apps.into_inner().unwrap_or_default().into_inventory(contents);
+    let manifest = Manifest { name, began_ms, metadata, partitions, totals, chunks, inventory };
     let manifest_bytes = commit(context, lock, &manifest).await?;
     Ok(Written {
         manifest,
@@ -97,6 +103,21 @@ async fn write(context: &Context, source: &dyn Source, lock: &Lock<'_>) -> Resul
         bytes_written: transfer.bytes_written.into_inner() + manifest_bytes,
         unreported: None,
     })
+}
+
+/// Returns a warning for each source whose new definition may not fit the offsets in the exports.
+fn corrected_sources(before: &Metadata, after: &Metadata) -> Vec<String> {
+    let [before, after] =
+        [before, after].map(|metadata| SourceDefinitions::decode(&metadata.sources).unwrap_or_default().0);
+    let changed = after.iter().filter(|(name, new)| {
+        before.get(*name).is_some_and(|old| (old.id, &old.fields, &old.exclude) != (new.id, &new.fields, &new.exclude))
+    });
+    let warning = |name| {
+        format!(
+            "source {name} was changed during the backup, so a restore may skip or repeat some of its records; take another backup"
+        )
+    };
+    changed.map(|(name, _)| warning(name)).collect()
 }
 
 async fn is_pruned(lock: &Lock<'_>) -> Result<bool, Error> {
@@ -109,7 +130,7 @@ async fn list_chunks(context: &Context) -> Result<BTreeSet<Sha256>, Error> {
 }
 
 /// Interleaves the chunks of the partitions, so that a restore keeps all partitions busy and appends the hours in order.
-fn combine(mut copies: Vec<PartitionCopy>) -> (Vec<PartitionHead>, RecordTotals, Vec<ChunkReference>) {
+fn combine(mut copies: Vec<PartitionCopy>) -> (Vec<PartitionHead>, RecordTotals, Vec<(ChunkReference, Contents)>) {
     copies.sort_by_key(|copy| copy.head.partition);
     let mut heads = Vec::new();
     let mut totals = RecordTotals::default();
@@ -119,8 +140,8 @@ fn combine(mut copies: Vec<PartitionCopy>) -> (Vec<PartitionHead>, RecordTotals,
         totals += copy.totals;
         chunks.extend(copy.chunks);
     }
-    chunks.sort_by_key(|(place, _)| *place);
-    (heads, totals, chunks.into_iter().map(|(_, reference)| reference).collect())
+    chunks.sort_by_key(|(place, ..)| *place);
+    (heads, totals, chunks.into_iter().map(|(_, reference, contents)| (reference, contents)).collect())
 }
 
 /// Writes the manifest if all its chunks exist, and returns its size.
@@ -155,6 +176,7 @@ struct Transfer<'a> {
     /// A partition that is exported again yields most of its chunks again.
     queued: Mutex<BTreeSet<Sha256>>,
     reused: Mutex<BTreeSet<Sha256>>,
+    apps: Mutex<AppNumbers>,
     chunks_repaired: AtomicU64,
     bytes_read: AtomicU64,
     chunks_written: AtomicU64,
@@ -165,7 +187,7 @@ struct Transfer<'a> {
 struct PartitionCopy {
     head: PartitionHead,
     totals: RecordTotals,
-    chunks: Vec<(Place, ChunkReference)>,
+    chunks: Vec<(Place, ChunkReference, Contents)>,
 }
 
 impl Transfer<'_> {
@@ -241,11 +263,12 @@ impl Transfer<'_> {
         &self,
         ended: Vec<(Place, Vec<Record>)>,
         uploads: &mut Sender<Chunk>,
-    ) -> Vec<(Place, ChunkReference)> {
+    ) -> Vec<(Place, ChunkReference, Contents)> {
         let mut references = Vec::new();
         for (place, records) in ended {
+            let contents = lock(&self.apps).contents(&records);
             let chunk = self.context.tasks.blocking(move || Chunk::new(&records)).await;
-            references.push((place, chunk.reference));
+            references.push((place, chunk.reference, contents));
             let is_new = lock(&self.queued).insert(chunk.reference.sha256);
             if is_new {
                 // The queue closes only when an upload fails, which ends the backup.

@@ -14,10 +14,12 @@
 
 mod backup;
 mod buffers;
+mod catalog;
 pub mod chunk;
 pub mod cluster;
 mod error;
 mod hash;
+mod inventory;
 mod lock;
 pub mod manifest;
 mod name;
@@ -29,12 +31,13 @@ pub mod target;
 mod verify;
 
 pub use backup::{Written, back_up};
+pub use catalog::{choose, list, read_manifest};
 pub use error::Error;
 pub use hash::Sha256;
 pub use prune::{Pruned, prune};
-pub use restore::restore;
+pub use restore::{Loaded, restore};
 pub use run::{Context, Progress, Stage};
-pub use verify::{choose, verify};
+pub use verify::{Inspection, inspect, verify};
 
 #[cfg(test)]
 mod tests;

@@ -6,12 +6,14 @@ use crate::chunk::ChunkReference;
 use crate::cluster::{Metadata, Plan};
 use crate::error::Error;
 use crate::hash::Sha256;
+use crate::inventory::Inventory;
 use bytes::Bytes;
 use hourmark_model::format::{PartitionHead, RecordTotals, RestoreId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The version of the format. A change of chunks or records changes it too. Version 1 has no records with the chunks of segments.
+/// The version of the format. A change of chunks or records changes it too. Version 1 has no records with the chunks of segments,
+/// and no inventory.
 const VERSION: u32 = 2;
 
 /// One complete backup.
@@ -29,6 +31,9 @@ pub struct Manifest {
     pub totals: RecordTotals,
     /// The chunks, in the order in which their records are numbered and restored.
     pub chunks: Vec<ChunkReference>,
+    /// The apps and hours in the chunks.
+    #[serde(default)]
+    pub inventory: Inventory,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,20 +1,20 @@
-//! Restores a backup: verifies it, and sends each partition of the new cluster its records.
+//! Restores a backup: sends each partition of the new cluster its records.
 //!
 //! Records are numbered through the chunks of the manifest. Each partition knows the number that it has reached, so a restore keeps no
 //! state of its own, and a repeated one continues there.
 
+use crate::catalog::require;
 use crate::chunk::ChunkReference;
 use crate::cluster::{Destination, PartitionStatus, Plan};
 use crate::error::Error;
 use crate::manifest::Manifest;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
-use crate::verify::{require, verify};
 use cluster_base::PartitionId;
 use futures::channel::mpsc::{self, Receiver, Sender};
 use futures::future::{try_join, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
-use hourmark_model::format::{Record, RestoreAction, RestorePhase, RestoreStep};
+use hourmark_model::format::{Record, RestoreAction, RestoreId, RestorePhase, RestoreStep};
 use std::ops::Range;
 use tokio::sync::Semaphore;
 
@@ -34,28 +34,44 @@ enum Stop {
     Overtaken,
 }
 
-/// Restores a backup, or the newest one, and returns its manifest. Changes nothing if the backup is damaged or was restored already.
-pub async fn restore(context: &Context, name: Option<&str>, destination: &dyn Destination) -> Result<Manifest, Error> {
-    let (manifest, id) = verify(context, name).await?;
+/// When a cluster has received a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loaded {
+    /// This restore has completed it.
+    Now,
+    /// This restore has changed nothing.
+    Earlier,
+}
+
+/// Restores a backup that was verified or inspected.
+pub async fn restore(
+    context: &Context,
+    manifest: &Manifest,
+    id: RestoreId,
+    destination: &dyn Destination,
+) -> Result<Loaded, Error> {
     let plan = manifest.plan(id);
     let steps = Steps { context, destination, plan: &plan, in_flight: Semaphore::new(STEPS_MAX) };
     let mut previous = Vec::new();
     loop {
         let statuses = context.call(|| destination.begin(&plan)).await?;
+        if statuses.iter().all(|status| status.phase == RestorePhase::Restored(id)) {
+            return Ok(Loaded::Earlier);
+        }
         if statuses == previous {
             return Err(Error::Unusable(
                 "the cluster does not accept the records of the backup; stop other restores, and run the command again"
                     .to_owned(),
             ));
         }
-        match steps.send_all(&manifest, &statuses).await {
+        match steps.send_all(manifest, &statuses).await {
             Ok(()) => break,
             Err(Stop::Failed(error)) => return Err(error),
             Err(Stop::Overtaken) => previous = statuses,
         }
     }
     context.call(|| destination.finish(&plan)).await?;
-    Ok(manifest)
+    Ok(Loaded::Now)
 }
 
 /// Sends the steps of all partitions.

@@ -130,6 +130,7 @@ impl Retry for io::Error {
         !matches!(
             self.kind(),
             ErrorKind::PermissionDenied
+                | ErrorKind::InvalidInput
                 | ErrorKind::NotFound
                 | ErrorKind::NotADirectory
                 | ErrorKind::IsADirectory

@@ -4,7 +4,7 @@ mod fakes;
 
 use crate::chunk::Chunk;
 use crate::manifest::Manifest;
-use crate::{Context, Error, Pruned, back_up, restore, verify};
+use crate::{Context, Error, Loaded, Pruned, back_up, inspect, read_manifest, verify};
 use bytes::Bytes;
 use cluster_base::environment::lock;
 use fakes::{Faults, Fresh, Memory, Original};
@@ -62,6 +62,12 @@ fn assert_restored(fresh: &Fresh, original: &Original) {
         found.sort();
         assert_eq!(found, expected, "partition {index}");
     }
+}
+
+async fn restore(context: &Context, name: Option<&str>, fresh: &Fresh) -> Result<Manifest, Error> {
+    let (manifest, id) = verify(context, name).await?;
+    crate::restore(context, &manifest, id, fresh).await?;
+    Ok(manifest)
 }
 
 async fn prune(context: &Context, cluster_id: &str, keep: NonZeroUsize) -> Result<Pruned, Error> {
@@ -305,7 +311,8 @@ async fn the_layouts_of_chunks_and_manifests_are_stable() {
     assert!(written.name.starts_with("20261122T200000Z-"), "{}", written.name);
     let manifest = Manifest { name: "20261122T200000Z-5f3a9c01".to_owned(), ..written };
     golden::check("backup-manifest-v2", &manifest.encode());
-    for name in ["backup-manifest-v1", "backup-manifest-v2"] {
+    let without_inventory = Manifest { inventory: Default::default(), ..manifest.clone() };
+    for (name, manifest) in [("backup-manifest-v1", without_inventory), ("backup-manifest-v2", manifest)] {
         assert_eq!(Manifest::decode("golden", &golden::read(name)).unwrap().0, manifest);
     }
 }
@@ -346,5 +353,44 @@ async fn a_good_backup_is_not_pruned_in_favour_of_a_damaged_one() {
         let pruned = crate::prune(&context, "one", ONE, &newer.reused).await;
         assert!(matches!(pruned, Err(Error::Damaged { .. })), "{pruned:?}");
         verify(&context, Some(&good.name)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_damage_is_described_and_exactly_the_other_records_can_be_restored() {
+    for (first, damage) in DAMAGES.into_iter().enumerate() {
+        let (memory, context) = Memory::create();
+        let mut original = original(9, 0..400);
+        let name = back_up(&context, &original).await.unwrap().manifest.name;
+        let (manifest, id) = read_manifest(&context, &name).await.unwrap();
+        let mut lost = Vec::new();
+        for chunk in manifest.chunks.iter().skip(first).step_by(4) {
+            lost.push((chunk.path(), chunk.decode(&context.get(&chunk.path()).await.unwrap().unwrap()).unwrap()));
+            damage_file(&memory, &chunk.path(), damage);
+        }
+        let message = verify(&context, None).await.unwrap_err().to_string();
+        assert_eq!(message.lines().count(), lost.len());
+        for (line, (path, records)) in message.lines().zip(&lost) {
+            let rollups = Vec::from_iter(
+                records
+                    .iter()
+                    .filter_map(|record| if let Record::Rollups(rollups) = record { Some(rollups) } else { None }),
+            );
+            let is_named = |record: &&RollupsRecord| {
+                line.contains(record.app.as_str()) && line.contains(&format!("from {}", record.period.hours().start))
+            };
+            assert!(
+                line.contains(path) && rollups.iter().all(is_named) && line.matches("app-").count() == rollups.len(),
+                "{line}"
+            );
+            original.partitions.iter_mut().for_each(|all| all.retain(|record| !records.contains(record)));
+        }
+        let found = inspect(&context, &manifest, id, Default::default()).await.unwrap();
+        assert_ne!(found.id, id);
+        let fresh = Fresh::new(2);
+        for expected in [Loaded::Now, Loaded::Earlier] {
+            assert_eq!(crate::restore(&context, &found.intact, found.id, &fresh).await.unwrap(), expected);
+            assert_restored(&fresh, &original);
+        }
     }
 }

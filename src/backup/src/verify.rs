@@ -1,40 +1,101 @@
-//! Chooses a backup, and checks all its files. Writes nothing, so the target may be read-only.
+//! Checks all files of a backup. Writes nothing, so the target may be read-only.
 
+use crate::catalog::{choose, read_manifest, require};
 use crate::chunk::ChunkReference;
 use crate::error::Error;
+use crate::inventory::Inventory;
 use crate::manifest::Manifest;
 use crate::name;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
-use bytes::Bytes;
-use futures::future::try_join_all;
-use hourmark_model::format::{Record, RecordTotals, RestoreId};
+use futures::future::join_all;
+use hourmark_model::domain::Expiry;
+use hourmark_model::format::{self, Period, Record, RecordTotals, RestoreId, RollupsRecord};
 use hourmark_model::segment;
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// The most backups that an error lists.
-const LISTED_MAX: usize = 10;
+/// What can be restored of a backup.
+#[derive(Debug)]
+pub struct Inspection {
+    /// The manifest without the damaged chunks.
+    pub intact: Manifest,
+    /// The ID under which `intact` is restored. It depends on the damage, because skipped chunks change the numbers of records.
+    pub id: RestoreId,
+    /// The path of each damaged chunk, and words that continue it with the problem and the contents.
+    pub damage: Vec<(String, String)>,
+    /// The events in the hours that are damaged.
+    pub events_missing: u64,
+    /// The intact events that have expired.
+    pub events_expired: u64,
+}
+
+impl Inspection {
+    /// Fails with a list of all damage, if there is any.
+    pub fn require_whole(&self) -> Result<(), Error> {
+        let Some(((path, problem), others)) = self.damage.split_first() else { return Ok(()) };
+        let problem = others.iter().fold(problem.clone(), |text, (path, problem)| text + "\n" + path + " " + problem);
+        Err(Error::Damaged { path: path.clone(), problem })
+    }
+}
 
 /// Checks that a backup is complete and undamaged, and returns its manifest and the ID under which it is restored.
 ///
 /// Without a name, it checks the newest backup. If that one is damaged, using an older one is the user's decision.
 pub async fn verify(context: &Context, name: Option<&str>) -> Result<(Manifest, RestoreId), Error> {
-    let path = name::manifest_path(&choose(context, name).await?);
-    let (manifest, id) = Manifest::decode(&path, &require(context, &path).await?)?;
+    let (manifest, id) = read_manifest(context, &choose(context, name).await?).await?;
+    let inspection = inspect(context, &manifest, id, Expiry::default()).await?;
+    inspection.require_whole()?;
+    Ok((manifest, id))
+}
+
+/// Decodes all chunks of a backup. Only damage to the manifest is an error.
+pub async fn inspect(
+    context: &Context,
+    manifest: &Manifest,
+    id: RestoreId,
+    expiry: Expiry,
+) -> Result<Inspection, Error> {
+    let path = name::manifest_path(&manifest.name);
     let damaged = |problem: &str| Error::Damaged { path: path.clone(), problem: problem.to_owned() };
     let is_ascending =
         manifest.partitions.iter().enumerate().all(|(index, head)| usize::from(head.partition.0) == index);
     if manifest.partitions.is_empty() || !is_ascending {
         return Err(damaged("does not list all partitions"));
     }
-    if count(context, &manifest).await? != manifest.totals {
+    let intact = Manifest {
+        chunks: Vec::new(),
+        totals: RecordTotals::default(),
+        inventory: Inventory::default(),
+        ..manifest.clone()
+    };
+    let mut found = Inspection { intact, id, damage: Vec::new(), events_missing: 0, events_expired: 0 };
+    let mut progress = Progress { stage: Stage::Verifying, bytes: 0, bytes_total: Some(manifest.bytes()) };
+    let expiry = Arc::new(expiry);
+    for batch in manifest.chunks.chunks(TRANSFERS_MAX) {
+        let counts: Vec<_> = batch.iter().map(|chunk| count_chunk(context, *chunk, expiry.clone())).collect();
+        for (counted, chunk) in join_all(counts).await.into_iter().zip(batch) {
+            match counted {
+                Ok((totals, expired)) => {
+                    found.intact.chunks.push(*chunk);
+                    found.intact.totals += totals;
+                    found.events_expired = found.events_expired.saturating_add(expired);
+                }
+                Err(Error::Damaged { path, problem }) => {
+                    let contents = manifest.inventory.describe(found.intact.chunks.len() + found.damage.len());
+                    found.damage.push((path, format!("{problem}; it had {contents}")));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        progress.advance(batch);
+        (context.report)(progress);
+    }
+    if !found.damage.is_empty() {
+        found.id = Manifest::decode(&path, &found.intact.encode())?.1;
+        found.events_missing = manifest.totals.events.saturating_sub(found.intact.totals.events);
+    } else if found.intact.totals != manifest.totals {
         return Err(damaged("has other totals than its chunks"));
     }
-    Ok((manifest, id))
-}
-
-/// Reads a file of a backup.
-pub async fn require(context: &Context, path: &str) -> Result<Bytes, Error> {
-    context.get(path).await?.ok_or_else(|| Error::Damaged { path: path.to_owned(), problem: "is missing".to_owned() })
+    Ok(found)
 }
 
 /// Reads a chunk's file, and compares it with its hash.
@@ -43,84 +104,34 @@ pub async fn check_chunk(context: &Context, chunk: ChunkReference) -> Result<(),
     context.tasks.blocking(move || chunk.content(&file).map(drop)).await
 }
 
-/// Returns the name of the wanted backup if it exists, or that of the newest one.
-pub async fn choose(context: &Context, wanted: Option<&str>) -> Result<String, Error> {
-    let names: Vec<String> = name::list_backups(context).await?.into_iter().map(|backup| backup.name).collect();
-    let Some(newest) = names.first() else {
-        return Err(Error::NotFound(
-            "the target has no backup; check its path, or write a backup with `hourmark backup`".to_owned(),
-        ));
-    };
-    match wanted {
-        Some(wanted) if names.iter().any(|name| name == wanted) => Ok(wanted.to_owned()),
-        Some(wanted) => {
-            let listed = names[..names.len().min(LISTED_MAX)].join("\n  ");
-            Err(Error::NotFound(format!(
-                "the target has no backup named {wanted:?}; its newest backups are:\n  {listed}"
-            )))
-        }
-        None => check_one_cluster(context, &names).await.map(|()| newest.clone()),
-    }
-}
-
-/// `names`: newest first.
-async fn check_one_cluster(context: &Context, names: &[String]) -> Result<(), Error> {
-    let mut newest_by_cluster = BTreeMap::new();
-    for batch in names.chunks(TRANSFERS_MAX) {
-        let reads: Vec<_> = batch.iter().map(|name| cluster_of(context, name)).collect();
-        let clusters = try_join_all(reads).await?;
-        for (cluster, name) in clusters.into_iter().zip(batch) {
-            if let Some(cluster) = cluster {
-                newest_by_cluster.entry(cluster).or_insert(name);
+/// Returns the totals of a chunk, and the number of its events that have expired.
+async fn count_chunk(
+    context: &Context,
+    chunk: ChunkReference,
+    expiry: Arc<Expiry>,
+) -> Result<(RecordTotals, u64), Error> {
+    let file = require(context, &chunk.path()).await?;
+    let count = move || {
+        let damaged = |error| Error::Damaged { path: chunk.path(), problem: format!("cannot be read: {error}") };
+        let mut totals = RecordTotals::default();
+        let mut expired = RecordTotals::default();
+        for record in chunk.decode(&file)? {
+            if let Record::Rollups(record) = record {
+                totals += segment::record_totals(&record).map_err(damaged)?;
+                expired += expired_hours(&record, &expiry).map_err(damaged)?;
             }
         }
-    }
-    if newest_by_cluster.len() <= 1 {
-        return Ok(());
-    }
-    let mut lines: Vec<_> =
-        newest_by_cluster.iter().map(|(cluster, name)| format!("{name}  cluster {cluster}")).collect();
-    lines.sort();
-    Err(Error::Ambiguous(format!(
-        "the target has backups of several clusters; choose one with --backup NAME. The newest backup of each cluster:\n  {}",
-        lines.join("\n  ")
-    )))
+        Ok((totals, expired.events))
+    };
+    context.tasks.blocking(count).await
 }
 
-/// Returns `None` if the manifest is unreadable or was just pruned, which matters only if that backup is chosen.
-async fn cluster_of(context: &Context, name: &str) -> Result<Option<String>, Error> {
-    let path = name::manifest_path(name);
-    let decoded = context.get(&path).await?.and_then(|file| Manifest::decode(&path, &file).ok());
-    Ok(decoded.map(|(manifest, _)| manifest.metadata.cluster_id))
-}
-
-/// Decodes all chunks and their rollups.
-async fn count(context: &Context, manifest: &Manifest) -> Result<RecordTotals, Error> {
-    let mut progress = Progress { stage: Stage::Verifying, bytes: 0, bytes_total: Some(manifest.bytes()) };
-    let mut totals = RecordTotals::default();
-    for batch in manifest.chunks.chunks(TRANSFERS_MAX) {
-        let counts: Vec<_> = batch.iter().map(|chunk| count_chunk(context, *chunk)).collect();
-        for counted in try_join_all(counts).await? {
-            totals += counted;
-        }
-        progress.advance(batch);
-        (context.report)(progress);
+fn expired_hours(record: &RollupsRecord, expiry: &Expiry) -> Result<RecordTotals, format::Error> {
+    let horizon = expiry.horizon(record.app.as_str().as_bytes());
+    if !matches!(record.period, Period::Hours(first) if first < horizon) {
+        return Ok(RecordTotals::default());
     }
-    Ok(totals)
-}
-
-async fn count_chunk(context: &Context, chunk: ChunkReference) -> Result<RecordTotals, Error> {
-    let file = require(context, &chunk.path()).await?;
-    context.tasks.blocking(move || totals_of(chunk, &file)).await
-}
-
-fn totals_of(chunk: ChunkReference, file: &[u8]) -> Result<RecordTotals, Error> {
-    let mut totals = RecordTotals::default();
-    for record in chunk.decode(file)? {
-        if let Record::Rollups(record) = record {
-            let damaged = |error| Error::Damaged { path: chunk.path(), problem: format!("cannot be read: {error}") };
-            totals += segment::record_totals(&record).map_err(damaged)?;
-        }
-    }
-    Ok(totals)
+    let mut hours = record.decode()?;
+    hours.retain(|(hour, _)| *hour < horizon);
+    Ok(RecordTotals::of(record.period, &hours))
 }

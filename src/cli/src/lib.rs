@@ -20,6 +20,7 @@ pub mod output;
 mod percentile;
 pub mod process;
 mod queries;
+mod record_view;
 pub mod runtime;
 mod signals;
 mod source_view;

@@ -1,6 +1,7 @@
 //! The settings for Kafka producers.
 
 use hourmark_readers::{OptionStyle, Options};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -54,6 +55,26 @@ impl Default for KafkaConfig {
 }
 
 impl KafkaConfig {
+    /// Returns the given settings that must be equal on all nodes with a Kafka port. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn mapping(&self) -> BTreeMap<String, String> {
+        let mut topics = self.topics.clone();
+        topics.sort();
+        let settings = [
+            ("kafka_topics", &topics.join(",")),
+            ("kafka_app", &self.app),
+            ("kafka_time", &self.time),
+            ("kafka_value", &self.value),
+            ("kafka_unit", &self.unit),
+            ("kafka_timezone", &self.timezone),
+            ("kafka_route_field", &self.route_field),
+            ("kafka_status_field", &self.status_field),
+            ("kafka_error_status", &self.error_status),
+        ];
+        let given = settings.into_iter().filter(|(_, value)| !value.is_empty() && !self.address.is_empty());
+        given.map(|(name, value)| (name.to_owned(), value.clone())).collect()
+    }
+
     /// Returns the field mapping for the values of records. The error names the invalid setting.
     pub fn options(&self) -> Result<Options, String> {
         let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());

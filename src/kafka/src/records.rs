@@ -59,6 +59,8 @@ pub enum Error {
 pub struct RecordBatch {
     /// The offset from which those of the records count.
     pub base_offset: i64,
+    /// The epoch of the leader that has appended the batch.
+    pub leader_epoch: Option<u32>,
     /// The distance to the batch's last offset. Compaction may have removed that record.
     pub last_offset_delta: i32,
     /// The ID of an idempotent or transactional producer, or -1.
@@ -108,13 +110,16 @@ impl RecordBatch {
         }
         let mut batch = bytes.split_to(size);
         let base_offset = batch.get_i64();
-        batch.advance(MAGIC_OFFSET + 1 - 8);
+        batch.advance(4);
+        let leader_epoch = batch.get_i32().try_into().ok();
+        batch.advance(1);
         let checksum = batch.get_u32();
         if checksum != crc32c::crc32c(&batch) {
             return Err(Malformed("the checksum of a record batch is wrong").into());
         }
         Ok(Some(RecordBatch {
             base_offset,
+            leader_epoch,
             attributes: batch.get_i16(),
             last_offset_delta: batch.get_i32(),
             base_timestamp_ms: batch.get_i64(),

@@ -11,6 +11,8 @@ pub use hourmark_ingest::testing::permit;
 pub struct BatchSpec {
     /// The offset from which those of the records count.
     pub base_offset: i64,
+    /// The leader's epoch, or -1.
+    pub leader_epoch: i32,
     /// 1 to 4 for gzip, Snappy, LZ4 and Zstandard, plus 0x10 for a transaction and 0x20 for a control batch.
     pub attributes: i16,
     /// The producer's ID, or -1.
@@ -23,7 +25,14 @@ pub struct BatchSpec {
 
 impl Default for BatchSpec {
     fn default() -> BatchSpec {
-        BatchSpec { base_offset: 0, attributes: 0, producer_id: -1, producer_epoch: -1, base_sequence: -1 }
+        BatchSpec {
+            base_offset: 0,
+            leader_epoch: -1,
+            attributes: 0,
+            producer_id: -1,
+            producer_epoch: -1,
+            base_sequence: -1,
+        }
     }
 }
 
@@ -65,7 +74,7 @@ impl BatchSpec {
         let mut batch = Vec::<u8>::new();
         batch.put_i64(self.base_offset);
         batch.put_i32(checked.len() as i32 + 9);
-        batch.put_i32(-1);
+        batch.put_i32(self.leader_epoch);
         batch.put_u8(2);
         batch.put_u32(crc32c::crc32c(&checked));
         batch.put_slice(&checked);

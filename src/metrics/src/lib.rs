@@ -19,7 +19,7 @@ pub use exposition::Exposition;
 pub use gauges::{
     GaugeCollector, Gauges, HealthGauges, MemberGauges, MinuteGauges, PartitionGauges, ReplicationGauges, SourceGauges,
 };
-pub use kafka::KafkaMetrics;
+pub use kafka::{KafkaMetrics, RecordMetrics};
 pub use otlp::OtlpMetrics;
 pub use overload::{Overload, Resource};
 pub use rejections::RejectionCounts;
@@ -44,6 +44,9 @@ pub struct Metrics {
     pub otlp: OtlpMetrics,
     /// The port for Kafka producers.
     pub kafka: KafkaMetrics,
+    /// How Kafka records are read. Not part of the stable interface.
+    #[doc(hidden)]
+    pub kafka_records: RecordMetrics,
     /// Aggregating events into rollups.
     pub aggregate: AggregateMetrics,
     /// The stored rollups of this node's replicas.
@@ -159,6 +162,7 @@ impl Metrics {
         let ingest = IngestMetrics::register(registry.sub_registry_with_prefix("ingest"));
         let otlp = OtlpMetrics::register(registry.sub_registry_with_prefix("otlp"));
         let kafka = KafkaMetrics::register(registry.sub_registry_with_prefix("kafka"));
+        let kafka_records = RecordMetrics::register(registry.sub_registry_with_prefix("kafka"));
         let aggregate = AggregateMetrics::register(registry.sub_registry_with_prefix("aggregate"));
         let store = StoreMetrics::register(registry.sub_registry_with_prefix("store"));
         let queries = registry.sub_registry_with_prefix("query");
@@ -172,6 +176,7 @@ impl Metrics {
             ingest,
             otlp,
             kafka,
+            kafka_records,
             aggregate,
             store,
             query,
@@ -385,6 +390,7 @@ mod tests {
             ..HealthGauges::default()
         });
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
+        metrics.kafka_records.add("shop", &[("read", 1)]);
         metrics.board.show_last_backup(0);
         let source = SourceGauges { lag_records: Some(0), ..SourceGauges::default() };
         metrics.board.show_sources([("shop".to_owned(), source)].into());

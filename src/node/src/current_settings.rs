@@ -117,6 +117,16 @@ pub fn encode(retention: &Retention, window: Window, minutes: MinuteRetention, t
     }
 }
 
+/// Returns the retention in the settings of a backup, after replacing it with `replacement`, if that is given.
+pub fn restored_retention(settings: &mut Bytes, replacement: Option<Retention>) -> Result<Retention, format::Error> {
+    let (retention, window, minutes, templates) =
+        if settings.is_empty() { Default::default() } else { decode(settings)? };
+    if let Some(replacement) = &replacement {
+        *settings = encode(replacement, window, minutes, &templates);
+    }
+    Ok(replacement.unwrap_or(retention))
+}
+
 /// Reads the settings of any version.
 pub fn decode(bytes: &[u8]) -> Result<(Retention, Window, MinuteRetention, RouteTemplates), format::Error> {
     let (retention, window): (Retention, Window) = match bytes.first() {

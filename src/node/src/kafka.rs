@@ -4,17 +4,21 @@ use super::brokers::Brokers;
 use super::certificates::{Files, ReadFile};
 use super::host::ProductHost;
 use cluster::Cluster;
-use cluster::environment::{Environment, Listener};
+use cluster::environment::{Environment, Listener, lock};
 use cluster::tls::Tls;
+use hourmark_api::ProducerRecords;
 use hourmark_config::NodeConfig;
 use hourmark_ingest::Intake;
 use hourmark_kafka::bad_records::BadRecords;
 use hourmark_kafka::broker::{Context, Warnings};
 use hourmark_kafka::values::Mapper;
-use hourmark_metrics::{KafkaMetrics, Metrics};
+use hourmark_metrics::Metrics;
+use hourmark_model::format::RecordCounts;
 use hourmark_server::access::KeyGate;
-use hourmark_server::kafka::Server;
-use std::sync::Arc;
+use hourmark_server::http::Endpoints;
+use hourmark_server::kafka::{Server, record_endpoints};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Why the port cannot be opened.
@@ -30,7 +34,9 @@ pub struct Kafka {
     /// The sample of bad records, which a node has also without the port.
     pub bad_records: BadRecords,
     environment: Environment,
-    metrics: KafkaMetrics,
+    metrics: Metrics,
+    mapping: BTreeMap<String, String>,
+    counts: Arc<Mutex<RecordCounts>>,
     bound: Option<Bound>,
     server: Option<Server>,
 }
@@ -58,10 +64,15 @@ impl Kafka {
             true => None,
             false => Some(bind(config, environment, read_file, metrics).await?),
         };
+        let mapping = config.kafka.mapping();
+        let text: String = mapping.iter().flat_map(|(name, value)| [name, "=", value, "\n"]).collect();
+        metrics.kafka_records.mapping_checksum.set(crc32c::crc32c(text.as_bytes()).into());
         Ok(Kafka {
             bad_records: BadRecords::new(environment.clock.clone(), metrics.ingest.clone()),
             environment: environment.clone(),
-            metrics: metrics.kafka.clone(),
+            metrics: metrics.clone(),
+            mapping,
+            counts: Arc::default(),
             bound,
             server: None,
         })
@@ -81,10 +92,18 @@ impl Kafka {
             topics: bound.topics,
             partitions: bound.partitions,
             bad_records: self.bad_records.clone(),
-            metrics: self.metrics.clone(),
+            metrics: self.metrics.kafka.clone(),
+            counts: self.counts.clone(),
+            record_metrics: self.metrics.kafka_records.clone(),
             warnings: Warnings::default(),
         };
         self.server = Some(Server::start(bound.listener, bound.tls, bound.open_files_max, context));
+    }
+
+    /// Returns the route that reports the mapping and the counts of records.
+    pub fn record_endpoints(&self) -> Endpoints {
+        let (mapping, counts) = (self.mapping.clone(), self.counts.clone());
+        record_endpoints(Arc::new(move || ProducerRecords { mapping: mapping.clone(), counts: *lock(&counts) }))
     }
 
     /// Waits at most `grace` for the requests in progress, and returns whether all have finished.

@@ -32,6 +32,7 @@ mod templates;
 
 pub use backup::{MissingPartitions, open_data_directories, open_stopped_nodes};
 pub use certificates::ReadFile;
+pub use current_settings::restored_retention;
 pub use notice::NOTICE_FILE;
 
 use admin::NodeSource;
@@ -234,8 +235,10 @@ impl Node {
         let append = append(ClusterAppend { cluster: cluster.clone(), settings: current.clone(), apps }, environment);
         let (ingest, overload) = (metrics.ingest.clone(), metrics.overload.clone());
         let intake = Intake::with_overload(environment, append.clone(), ingest_settings(config), ingest, overload);
-        let writer = Writer::new(environment, intake.clone(), append, kafka.bad_records.clone());
-        let (supervisor, sources) = sources::start(environment, &cluster, &store, writer, &metrics.board);
+        let writer =
+            Writer::new(environment, intake.clone(), append, kafka.bad_records.clone(), metrics.kafka_records.clone());
+        let (supervisor, [sources, corrections]) =
+            sources::start(environment, &cluster, &store, writer, &metrics.board);
         host.serve_sources(supervisor);
         host.serve_backups(backup::Replicas::start(environment, &cluster, &store, &aggregation));
         let otlp = otlp::endpoints(intake.clone(), otlp_rules(&node_config.otlp)?, metrics.otlp.clone());
@@ -260,6 +263,8 @@ impl Node {
             hourmark_server::admin::erase_endpoints(eraser),
             templates::endpoints(&cluster, &current),
             sources,
+            corrections,
+            kafka.record_endpoints(),
             backup::endpoints(environment, &cluster, settings, &gate),
             hourmark_server::access::endpoints(gate),
             hourmark_server::dashboard::endpoints(),

@@ -376,3 +376,15 @@ impl Nodes {
 pub fn event(app: &str, timestamp: &str, response_time: &str) -> String {
     format!("{{\"app_id\":\"{app}\",\"timestamp\":\"{timestamp}\",\"response_time_ms\":{response_time}}}\n")
 }
+
+/// Serves routes until the process ends, and returns their address.
+pub fn serve(routes: axum::Router) -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    listener.set_nonblocking(true).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    std::thread::spawn(move || {
+        runtime.block_on(async { axum::serve(tokio::net::TcpListener::from_std(listener)?, routes).await })
+    });
+    address
+}

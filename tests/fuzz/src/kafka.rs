@@ -27,6 +27,8 @@ pub fn check(input: &[u8]) {
     check_api::<FetchRequest>(version, &body);
     check_api::<ListOffsetsRequest>(version, &body);
     check_api::<MetadataRequest>(version, &body);
+    check_api::<EpochEndRequest>(version, &body);
+    check_api::<DescribeConfigsRequest>(version, &body);
     check_api::<FindCoordinatorRequest>(version, &body);
     check_api::<SaslHandshakeRequest>(version, &body);
     check_api::<ApiVersionsRequest>(version, &body);

@@ -1,6 +1,7 @@
 //! Byte streams between nodes and to clients.
 
 use async_trait::async_trait;
+use rustix::io::Errno;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -37,7 +38,14 @@ pub struct TcpNetwork;
 #[allow(clippy::disallowed_methods, reason = "the only direct use of the network")]
 impl Network for TcpNetwork {
     async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
-        Ok(Box::new(TcpListener::bind(address).await?))
+        let listener = match (TcpListener::bind(address).await, address.strip_prefix("[::]")) {
+            // `[::]` stands for all addresses of both families, also if the kernel has only one.
+            (Err(error), Some(port)) if Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
+                TcpListener::bind(format!("0.0.0.0{port}")).await
+            }
+            (bound, _) => bound,
+        };
+        Ok(Box::new(listener?))
     }
 
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {

@@ -12,10 +12,15 @@ use object_store::path::Path;
 use object_store::{ClientOptions, Error, ObjectMeta, ObjectStore, ObjectStoreExt as _, RetryConfig};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::time::Duration;
+
+const PAGE_RETRIES: usize = 4;
 
 /// The objects of a bucket that have a prefix.
 pub struct Bucket {
     store: Box<dyn ObjectStore>,
+    /// Retries each page of a listing, which would otherwise start over.
+    lister: Box<dyn ObjectStore>,
     prefix: String,
 }
 
@@ -24,12 +29,22 @@ impl Bucket {
     pub fn new(provider: Provider, name: &str, prefix: String, settings: Settings) -> Result<Bucket, Error> {
         // The library's HTTP client panics without a default. The call fails only if there is one already.
         let _ = Arc::unwrap_or_clone(cluster::tls::provider()).install_default();
+        // The procedures retry, for as long as the user has chosen.
+        let store = Bucket::store(provider, name, &settings, 0)?;
+        Ok(Bucket { store, lister: Bucket::store(provider, name, &settings, PAGE_RETRIES)?, prefix })
+    }
+
+    fn store(
+        provider: Provider,
+        name: &str,
+        settings: &Settings,
+        max_retries: usize,
+    ) -> Result<Box<dyn ObjectStore>, Error> {
         let is_plain = settings.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"));
         // Loading the system's CAs fails in a container that has none. Without TLS, only the exchange of a token needs them.
         let needs_no_ca = is_plain && !settings.keys().any(|setting| setting.ends_with("token_file"));
         let options = ClientOptions::new().with_allow_http(is_plain).with_no_system_certificates(needs_no_ca);
-        // The procedures retry, for as long as the user has chosen.
-        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        let retry = RetryConfig { max_retries, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() };
         let store: Box<dyn ObjectStore> = match provider {
             Provider::S3 => {
                 // Not every compatible server has bulk deletion.
@@ -54,7 +69,7 @@ impl Bucket {
                 Box::new(builder.with_client_options(options).with_retry(retry).build()?)
             }
         };
-        Ok(Bucket { store, prefix })
+        Ok(store)
     }
 
     fn locate(&self, path: &str) -> io::Result<Path> {
@@ -81,7 +96,7 @@ impl Target for Bucket {
 
     async fn list(&self, directory: &str) -> io::Result<Vec<Listed>> {
         let directory = self.locate(directory)?;
-        let listing = self.store.list_with_delimiter(Some(&directory)).await.map_err(convert)?;
+        let listing = self.lister.list_with_delimiter(Some(&directory)).await.map_err(convert)?;
         Ok(listing.objects.iter().filter_map(listed).collect())
     }
 
@@ -108,6 +123,7 @@ fn convert(error: Error) -> io::Error {
         Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => ErrorKind::PermissionDenied,
         _ if text.contains("status code: 401") || text.contains("status code: 403") => ErrorKind::PermissionDenied,
         _ if text.contains("status code: 404") || text.contains("redirect without LOCATION") => ErrorKind::NotFound,
+        _ if text.contains("status code: 400") && !text.contains("RequestTimeout") => ErrorKind::InvalidInput,
         _ => ErrorKind::Other,
     };
     io::Error::new(kind, error)

@@ -35,9 +35,24 @@ pub fn settings(
             settings.insert(setting, value);
         }
     }
+    // Object Lock requires a checksum. Some compatible servers reject one, so they get it only on request.
+    if provider == Provider::S3 && !settings.contains_key("endpoint") {
+        settings.entry("checksum_algorithm").or_insert_with(|| "SHA256".to_owned());
+    }
     let has = |setting: &str| settings.contains_key(setting);
     if provider == Provider::Azure && !has("account_name") {
         return Err("set AZURE_STORAGE_ACCOUNT to the name of the storage account".to_owned());
+    }
+    // The library would silently use the role of the instance instead.
+    if has("container_credentials_full_uri")
+        && !["container_authorization_token_file", "container_credentials_relative_uri", "web_identity_token_file"]
+            .into_iter()
+            .any(has)
+    {
+        return Err(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE; set both, or neither"
+                .to_owned(),
+        );
     }
     let (has_keys, variables) = match provider {
         Provider::S3 => {
@@ -62,6 +77,7 @@ fn address_variables(provider: Provider) -> Variables {
             ("region", "AWS_DEFAULT_REGION"),
             ("endpoint", "AWS_ENDPOINT_URL_S3"),
             ("endpoint", "AWS_ENDPOINT_URL"),
+            ("checksum_algorithm", "AWS_CHECKSUM_ALGORITHM"),
         ],
         Provider::Google => &[],
         Provider::Azure => &[("account_name", "AZURE_STORAGE_ACCOUNT"), ("endpoint", "AZURE_STORAGE_ENDPOINT")],
@@ -191,5 +207,12 @@ mod tests {
                 assert!(is_known, "{setting}");
             }
         }
+    }
+
+    #[test]
+    fn amazon_gets_checksums_and_a_container_endpoint_is_never_ignored() {
+        assert_eq!(decide(Provider::S3, Identity::Instance, &[]).unwrap()["checksum_algorithm"], "SHA256");
+        let endpoint = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://credentials.invalid")];
+        assert!(decide(Provider::S3, Identity::Instance, &endpoint).unwrap_err().contains("TOKEN_FILE"));
     }
 }

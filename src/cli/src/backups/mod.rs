@@ -6,11 +6,13 @@ mod bucket;
 mod credentials;
 mod directory;
 mod interruptible;
+mod listing;
 mod location;
 mod progress;
 mod summary;
 
 pub use interruptible::Interruptible;
+pub use listing::{list, prune};
 pub use summary::Summary;
 
 use crate::connection::Connection;
@@ -28,6 +30,7 @@ use hourmark_backup::{Context, Error, Progress};
 use hourmark_client::{self as client, Client};
 use location::Location;
 use progress::Meter;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -50,7 +53,16 @@ impl Storage {
                 let identity = if self.instance_credentials { Identity::Instance } else { Identity::Keys };
                 let settings = credentials::settings(provider, identity, &|variable| std::env::var(variable).ok());
                 let bucket = Bucket::new(provider, &name, prefix, settings.map_err(usage)?);
-                Ok(Arc::new(bucket.map_err(|error| usage(format!("cannot use the bucket {name}: {error}")))?))
+                let explain = |error| {
+                    let cause = with_cause(&error);
+                    let advice = if cause.contains("certificate") {
+                        "; install the system's CAs, or set SSL_CERT_FILE to a file with CAs"
+                    } else {
+                        ""
+                    };
+                    usage(format!("cannot use the bucket {name}: {cause}{advice}"))
+                };
+                Ok(Arc::new(bucket.map_err(explain)?))
             }
         }
     }
@@ -94,10 +106,21 @@ pub fn failure(error: Error) -> Failure {
                 "a partition could not be read in several attempts: {message}\nA node rebuilds corrupt data at its next start. Then run `hourmark verify`, and back up again."
             ),
         ),
-        Error::Target { source, .. } => Failure::new(Exit::Failed, format!("{message}: {}", with_cause(&source))),
+        Error::Target { source, .. } => {
+            let cause = with_cause(&source);
+            let advice = match source.kind() {
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+                    "\nTo make room, run the command with --prune --keep N."
+                }
+                ErrorKind::InvalidInput if cause.contains("Content-MD5") => "\nSet AWS_CHECKSUM_ALGORITHM=SHA256.",
+                _ => "",
+            };
+            Failure::new(Exit::Failed, format!("{message}: {cause}{advice}"))
+        }
         Error::Damaged { path, .. } => {
             let repair = if path.starts_with(CHUNKS) {
-                " If the cluster still runs, take a new backup, which replaces the damaged chunks that it needs."
+                " If the cluster still runs, take a new backup, which replaces the damaged chunks that it needs. \
+                 Otherwise, `hourmark restore --skip-damaged` loads the rest."
             } else {
                 ""
             };

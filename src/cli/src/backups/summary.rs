@@ -1,7 +1,7 @@
 //! What the commands print about a backup.
 
 use crate::failure::Outcome;
-use crate::output::{self, Format};
+use crate::output::{self, Format, Table};
 use crate::process::tell;
 use hourmark_backup::manifest::Manifest;
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use serde::Serialize;
 pub struct Summary {
     backup: String,
     began: String,
-    cluster_id: String,
+    pub cluster_id: String,
     partitions: u64,
     events: u64,
     rollups: u64,
@@ -47,6 +47,15 @@ impl Summary {
             warnings: manifest.metadata.warnings.clone(),
             ..Summary::default()
         }
+    }
+
+    /// Returns a row for each backup.
+    pub fn table(backups: &[Summary]) -> Table {
+        let mut table = Table::new(["backup", "cluster_id", "events", "bytes"]);
+        table.rows.extend(backups.iter().map(|one| {
+            vec![one.backup.clone(), one.cluster_id.clone(), one.events.to_string(), one.bytes.to_string()]
+        }));
+        table
     }
 
     /// Prints the numbers to stdout, and the warnings to stderr.

@@ -46,6 +46,12 @@ pub struct Arguments {
     /// After the backup, delete all but the newest N backups of this cluster
     #[arg(long, value_name = "N", value_parser = backup_count)]
     keep: Option<NonZeroUsize>,
+    /// Only list the backups in the target
+    #[arg(long, conflicts_with_all = ["keep", "from_data_dir"])]
+    list: bool,
+    /// Only delete all but the newest --keep backups of each cluster, and the files of failed backups
+    #[arg(long, requires = "keep", conflicts_with_all = ["list", "from_data_dir"])]
+    prune: bool,
     /// Read the data directory of a stopped node instead of a cluster. Repeat it for each surviving node
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     from_data_dir: Vec<PathBuf>,
@@ -72,6 +78,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
+    if arguments.list {
+        let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout);
+        return backups::list(&context, arguments.output.format()).await;
+    }
     // Without this, a signal would leave the locks and the copy of the data directories behind.
     let mut signals = Signals::with_hangup()?;
     let target = arguments.storage.create(&arguments.target)?;
@@ -93,6 +103,9 @@ fn backup_count(text: &str) -> Result<NonZeroUsize, &'static str> {
 }
 
 async fn back_up_and_prune(arguments: &Arguments, context: Context) -> Outcome {
+    if let Some(keep) = arguments.keep.filter(|_| arguments.prune) {
+        return backups::prune(&context, keep).await;
+    }
     let written = if arguments.from_data_dir.is_empty() {
         back_up_cluster(arguments, &context).await?
     } else {

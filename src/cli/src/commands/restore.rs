@@ -1,5 +1,6 @@
 //! `hourmark restore`: restores a backup into an empty cluster.
 
+use super::verify::erased_events;
 use crate::backups::{self, Online, Storage, Summary};
 use crate::connection::{Connection, timeout};
 use crate::failure::{Exit, Failure, Outcome};
@@ -7,9 +8,13 @@ use crate::output::Output;
 use crate::process::tell;
 use crate::runtime::block_on;
 use crate::signals::Signals;
+use hourmark_api::parse_retention;
 use hourmark_backup::cluster::ClusterError;
-use hourmark_backup::{Error, choose, restore};
+use hourmark_backup::manifest::Manifest;
+use hourmark_backup::{Context, Error, Inspection, Loaded, choose, inspect, read_manifest, restore};
+use hourmark_model::domain::{EventTime, Expiry, Retention};
 use hourmark_model::format::SourceDefinitions;
+use hourmark_node::restored_retention;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,6 +41,12 @@ pub struct Arguments {
     /// Name of the backup to restore [default: the newest]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
+    /// Restore the intact chunks of a damaged backup, and list the apps and hours that are missing
+    #[arg(long)]
+    skip_damaged: bool,
+    /// Retention for all apps, such as 90d or forever [default: the backup's rules]
+    #[arg(long, value_name = "DURATION", value_parser = retention)]
+    retention: Option<Retention>,
     #[command(flatten)]
     storage: Storage,
     #[command(flatten)]
@@ -66,17 +77,89 @@ async fn execute(arguments: &Arguments) -> Outcome {
         other => cluster.failure(other),
     };
     let restored = tokio::select! {
-        restored = restore(&context, Some(name.as_str()), &cluster.remote) => restored.map_err(explain),
+        restored = check_and_restore(arguments, &context, &name, &cluster) => restored.map_err(explain),
         () = signals.next() => Err(unfinished(Failure::new(Exit::Failed, "the restore was interrupted"), &name)),
     };
     drop(context);
-    let manifest = restored?;
-    Summary::of(&manifest).print(arguments.output.format())?;
-    tell(format_args!("restored backup {}", manifest.name));
+    let (inspection, loaded) = restored?;
+    let manifest = &inspection.intact;
+    if loaded == Loaded::Earlier {
+        check_nothing_erased(arguments, manifest).await?;
+    }
+    let mut summary = Summary::of(manifest);
+    summary.warnings.extend(losses(&inspection));
+    summary.print(arguments.output.format())?;
+    if loaded == Loaded::Earlier {
+        tell(format_args!("backup {name} was already restored into this cluster, so nothing has changed"));
+        return Ok(());
+    }
+    tell(format_args!(
+        "restored {}backup {name}",
+        if inspection.damage.is_empty() { "" } else { "the intact part of " }
+    ));
     let sources: Vec<String> =
         SourceDefinitions::decode(&manifest.metadata.sources).unwrap_or_default().0.into_keys().collect();
     tell(next_steps(&sources));
     Ok(())
+}
+
+fn retention(text: &str) -> Result<Retention, String> {
+    Ok(Retention(parse_retention(text)?.map(|hours| (String::new(), Some(hours))).into_iter().collect()))
+}
+
+async fn check_and_restore(
+    arguments: &Arguments,
+    context: &Context,
+    name: &str,
+    cluster: &Online,
+) -> Result<(Inspection, Loaded), Error> {
+    let (mut manifest, id) = read_manifest(context, name).await?;
+    let retention = restored_retention(&mut manifest.metadata.settings, arguments.retention.clone())
+        .map_err(|error| Error::Unusable(format!("cannot read the backup's settings: {error}; upgrade Hourmark")))?;
+    let expiry = Expiry { revision: 0, retention, now: EventTime(context.clock.now_ms()).hour() };
+    let inspection = inspect(context, &manifest, id, expiry).await?;
+    if !arguments.skip_damaged {
+        inspection.require_whole()?;
+    }
+    let expired = inspection.events_expired;
+    if expired > 0 && expired == inspection.intact.totals.events {
+        return Err(Error::Unusable(format!(
+            "nothing was restored, because all {expired} events are older than the retention period and would expire \
+             immediately; pass a longer --retention, or --retention forever"
+        )));
+    }
+    let loaded = restore(context, &inspection.intact, inspection.id, &cluster.remote).await?;
+    Ok((inspection, loaded))
+}
+
+/// Repeating a finished restore succeeds, unless the user may expect it to bring erased events back.
+async fn check_nothing_erased(arguments: &Arguments, manifest: &Manifest) -> Outcome {
+    let before = manifest.partitions.iter().map(|head| head.baseline.erased).fold(0, u64::saturating_add);
+    match erased_events(&arguments.connection.client()?, arguments.timeout).await?.saturating_sub(before) {
+        0 => Ok(()),
+        erased => Err(Failure::new(
+            Exit::Failed,
+            format!(
+                "backup {} was already restored into this cluster, so nothing has changed; to get back the {erased} events \
+                 that were erased or have expired since, restore it into a new cluster",
+                manifest.name
+            ),
+        )),
+    }
+}
+
+/// Returns a warning for everything in the backup that the cluster will not have.
+fn losses(Inspection { damage, events_missing, events_expired, .. }: &Inspection) -> Vec<String> {
+    let mut warnings = Vec::from_iter(damage.iter().map(|(path, problem)| format!("skipped {path}, which {problem}")));
+    if *events_missing > 0 {
+        warnings.push(format!("{events_missing} events are missing from the hours of their apps"));
+    }
+    if *events_expired > 0 {
+        warnings.push(format!(
+            "{events_expired} events are older than the retention period, and expire now; to keep them, restore into a new \
+             cluster with a longer --retention"));
+    }
+    warnings
 }
 
 /// Says how to put the cluster into service. Erasures come last, because a topic still has the records of erased events.

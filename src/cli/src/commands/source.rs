@@ -4,15 +4,18 @@ use super::send::Fields;
 use crate::cluster_view::NodeNames;
 use crate::confirm::new_key;
 use crate::connection::{Connection, timeout};
+use crate::escape::escaped;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{self, Format, Output, json};
 use crate::process::tell;
 use crate::runtime::block_on;
-use crate::source_view;
+use crate::{record_view, source_view};
 use clap::ValueHint;
-use hourmark_api::{SaslRequest, SourceChange, SourceRequest, SourceStart, SourceStatus, SourcesResponse};
+use hourmark_api::{
+    SaslRequest, SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceStart, SourceStatus, SourcesResponse,
+};
 use hourmark_auth::check_name;
-use hourmark_client::{Method, encode};
+use hourmark_client::{Client, Method, encode};
 use hourmark_model::format::SaslMechanism;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -72,7 +75,7 @@ struct ConnectionFlags {
 /// credentials of a source, add it again with the same topic and fields. It then keeps its offsets.
 ///
 /// Fields are not detected. Name each field that differs from the defaults: app_id, timestamp, response_time_ms, route and
-/// status. Records that do not fit are skipped, so check the `rejected` column of `hourmark source list`.
+/// status. Records that do not fit are skipped, so check the preview, and the warnings of `hourmark source list`.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("app_field", |flag| flag.help("Field with the app name. Use a.b for a nested field")),
@@ -96,6 +99,15 @@ struct Add {
     /// Where to start: earliest (the oldest record) or latest (only new records)
     #[arg(long, value_name = "POSITION", default_value = "earliest", value_parser = position)]
     from: SourceStart,
+    /// Count only events from this UTC hour on, such as 2026-11-22T20. Use it to replay the hours that you have erased
+    #[arg(long, value_name = "HOUR")]
+    since: Option<String>,
+    /// Replace the field mapping of an existing source, and continue reading at its offsets
+    #[arg(long, conflicts_with_all = ["from", "allow_same_topic"])]
+    change_fields: bool,
+    /// Only show how a few records would be read
+    #[arg(long)]
+    dry_run: bool,
     /// Read a topic that another source reads with other fields. Each record then counts once for each source
     #[arg(long)]
     allow_same_topic: bool,
@@ -155,6 +167,9 @@ struct Resume {
     /// Skip an unreadable batch: continue this partition at this offset, as named by `hourmark source list`
     #[arg(long, value_name = "PARTITION:OFFSET", conflicts_with = "skip_missing")]
     skip_to: Option<String>,
+    /// After an unclean leader election or the recreation of the topic, continue at the first records that were not read
+    #[arg(long, conflicts_with_all = ["skip_missing", "skip_to"])]
+    accept_loss: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -169,9 +184,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         Action::Add(add) => add.run().await,
         Action::List(list) => list.run().await,
         Action::Pause(target) => target.change(Method::Post, "/pause", "paused").await,
-        Action::Resume(Resume { skip_missing, skip_to, target }) => {
+        Action::Resume(Resume { skip_missing, skip_to, accept_loss, target }) => {
             let suffix = match skip_to {
                 Some(position) => format!("/resume?skip_to={}", encode(position)),
+                None if *accept_loss => "/accept-loss".to_owned(),
                 None => format!("/resume?skip_missing={skip_missing}"),
             };
             target.change(Method::Post, &suffix, "resumed").await
@@ -188,17 +204,43 @@ async fn execute(arguments: &Arguments) -> Outcome {
 
 impl Add {
     async fn run(&self) -> Outcome {
-        let path = path_of(&self.name)? + if self.allow_same_topic { "?allow_same_topic=true" } else { "" };
+        let path = path_of(&self.name)?;
         let request = json(&self.request()?);
         let client = self.cluster.connection.client()?;
+        if self.dry_run {
+            return output::print(&(self.preview(&client, &request).await? + "\n"));
+        }
+        let (method, suffix) = match self.change_fields {
+            true => (Method::Post, "/change-fields"),
+            false => (Method::Put, if self.allow_same_topic { "?allow_same_topic=true" } else { "" }),
+        };
         let change: SourceChange =
-            client.change_once(Method::Put, &path, &request, &new_key(), self.cluster.timeout).await?;
+            client.change_once(method, &(path + suffix), &request, &new_key(), self.cluster.timeout).await?;
         let name = &self.name;
         tell(match change.created {
             true => format!("added source {name}; run `hourmark source list` to check that it accepts records"),
+            false if self.change_fields => format!("source {name} continues at its offsets with the new fields"),
             false => format!("source {name} already exists; it keeps its offsets, and now uses these brokers"),
         });
+        // The source runs, so the command must not fail any more.
+        let preview = self.preview(&client, &request).await;
+        tell(preview.unwrap_or_else(|failure| format!("warning: cannot preview the records: {}", failure.message)));
         Ok(())
+    }
+
+    async fn preview(&self, client: &Client, request: &str) -> Result<String, Failure> {
+        let path = path_of(&self.name)? + "/preview";
+        let SourcePreview { records, counts, warnings } =
+            client.change_once(Method::Post, &path, request, &new_key(), self.cluster.timeout).await?;
+        let title = if records.is_empty() {
+            "there is no record to preview"
+        } else {
+            "some records, as the source reads them:"
+        };
+        let warnings = record_view::fallbacks("in this sample", &counts).into_iter().chain(warnings);
+        let lines =
+            records.iter().map(|record| format!("  {record}")).chain(warnings.map(|text| format!("warning: {text}")));
+        Ok(lines.fold(title.to_owned(), |text, line| text + "\n" + &escaped(&line)))
     }
 
     fn request(&self) -> Result<SourceRequest, Failure> {
@@ -215,23 +257,35 @@ impl Add {
         }
         let (exclude, fields): (Vec<_>, Vec<_>) =
             self.fields.given().into_iter().partition(|(flag, _)| *flag == "exclude");
+        let since = self.since.clone().map(|hour| ("since".to_owned(), hour));
         Ok(SourceRequest {
             brokers: self.kafka.iter().map(|broker| broker.trim().to_owned()).collect(),
             topic: self.topic.clone(),
-            from: self.from,
+            // A changed mapping applies to new records, so the preview shows those.
+            from: if self.change_fields { SourceStart::Latest } else { self.from },
             tls: self.kafka_tls,
             ca: self.kafka_ca.as_deref().map(|file| read("--kafka-ca", file)).transpose()?,
             sasl,
-            fields: fields.into_iter().map(|(flag, value)| (flag.replace('-', "_"), value)).collect(),
+            fields: fields.into_iter().map(|(flag, value)| (flag.replace('-', "_"), value)).chain(since).collect(),
             exclude: exclude.into_iter().map(|(_, pattern)| pattern).collect(),
         })
     }
+}
+
+/// The JSON output of `source list`.
+#[derive(serde::Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    all: &'a SourcesResponse,
+    #[serde(flatten)]
+    records: &'a SourceRecords,
 }
 
 impl List {
     async fn run(&self) -> Outcome {
         let client = self.cluster.connection.client()?;
         let all: SourcesResponse = client.ask("/v1/sources", self.cluster.timeout).await?;
+        let records = record_view::fetch_sources(&client, self.cluster.timeout).await?;
         let statuses: Vec<SourceStatus> = all.sources.iter().map(|source| source.status.clone()).collect();
         output::print(&match self.output.format() {
             Format::Table => {
@@ -239,11 +293,14 @@ impl List {
                 source_view::table(&statuses, |node| names.name(node)).fitted(1)
             }
             Format::Csv => source_view::table(&statuses, |node| node.to_string()).to_csv(),
-            Format::Json => json(&all),
+            Format::Json => json(&Listed { all: &all, records: &records }),
         })?;
         let warnings =
             statuses.iter().flat_map(|source| [source_view::problem(source), source_view::rejections(source)]);
-        warnings.flatten().for_each(|warning| tell(format_args!("warning: {warning}")));
+        warnings
+            .flatten()
+            .chain(record_view::source_warnings(&records))
+            .for_each(|warning| tell(format_args!("warning: {warning}")));
         Ok(())
     }
 }

@@ -5,10 +5,11 @@ use crate::connection::{Connection, timeout};
 use crate::escape::escaped_lines;
 use crate::failure::{Exit, Failure, LOST_MAJORITY_HINT, Outcome};
 use crate::output::{Format, Output, Table, json};
+use crate::process::tell;
 use crate::runtime::block_on;
-use crate::{cluster_view, output, source_view};
+use crate::{cluster_view, output, record_view, source_view};
 use futures::future::{join, join_all};
-use hourmark_api::{NodeState, SourceStatus, SourceStatuses};
+use hourmark_api::{NodeState, ProducerRecords, SourceRecords, SourceStatus, SourceStatuses};
 use hourmark_client::Client;
 use hourmark_model::domain::format_bytes;
 use hourmark_model::format::LEVEL_KAFKA;
@@ -46,8 +47,8 @@ pub struct Arguments {
     connection: Connection,
     #[command(flatten)]
     output: Output,
-    /// Exit with code 1 if a node is down or does not respond over HTTP, if a replica is missing or behind, or if a
-    /// source is retrying or stopped
+    /// Exit with code 1 if a node is down or does not respond over HTTP, if a replica is missing or behind, if a
+    /// source is retrying or stopped, or if the nodes' Kafka mappings differ
     #[arg(long)]
     check: bool,
     /// Maximum time to wait for a response
@@ -65,12 +66,18 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let view = cluster_view::fetch(&client, arguments.timeout).await?;
     let format = arguments.output.format();
     let (own_views, sources) = join(own_views(&client, &view), sources(&client, &view)).await;
-    let status = Status::new(&view, &own_views).with_sources(sources);
+    let mut status = Status::new(&view, &own_views).with_sources(sources);
+    if let Err(error) = status.add_records(&client, &view, &own_views).await {
+        status.problems.push(format!("cannot get the counts of Kafka records: {error}"));
+    }
     output::print(&match format {
         Format::Table => escaped_lines(&status.to_text()),
         Format::Json => json(&status),
         Format::Csv => status.partitions_table(|id| id.to_string(), " ").to_csv(),
     })?;
+    if arguments.check && format != Format::Table {
+        status.record_warnings().for_each(|warning| tell(format_args!("warning: {warning}")));
+    }
     let (all, led) = (view.partitions.len(), cluster_view::led(&view));
     if led == all {
         return match arguments.check && !status.problems.is_empty() {
@@ -135,6 +142,10 @@ struct Status {
     nodes: Vec<NodeStatus>,
     partitions: Vec<PartitionStatus>,
     sources: Vec<SourceStatus>,
+    #[serde(flatten)]
+    source_records: SourceRecords,
+    /// By the name of each node that has a Kafka port.
+    producer_records: BTreeMap<String, ProducerRecords>,
     needs_key: bool,
     nodes_encrypted: bool,
     warnings: Vec<Warning>,
@@ -213,6 +224,8 @@ impl Status {
             nodes: view.nodes.iter().map(node).collect(),
             partitions: view.partitions.iter().map(|partition| PartitionStatus::new(partition, own_views)).collect(),
             sources: Vec::new(),
+            source_records: SourceRecords::default(),
+            producer_records: BTreeMap::new(),
         }
     }
 
@@ -223,6 +236,34 @@ impl Status {
         }
         self.problems.extend(self.sources.iter().filter_map(source_view::problem));
         self
+    }
+
+    async fn add_records(
+        &mut self,
+        client: &Client,
+        view: &ClusterView,
+        own_views: &BTreeMap<u64, ClusterView>,
+    ) -> Result<(), hourmark_client::Error> {
+        for node in view.nodes.iter().filter(|node| own_views.contains_key(&node.id)) {
+            let records =
+                record_view::fetch_producers(&client.of_node(&node.http_addr, &view.security)?, NODE_TIMEOUT).await?;
+            if !records.mapping.is_empty() {
+                self.producer_records.insert(self.names.name(node.id), records);
+            }
+        }
+        self.problems.extend(record_view::differences(&self.producer_records));
+        if !self.sources.is_empty() {
+            self.source_records = record_view::fetch_sources(client, NODE_TIMEOUT).await?;
+        }
+        Ok(())
+    }
+
+    /// These are not problems of the cluster: one bad record must not fail `--check`.
+    fn record_warnings(&self) -> impl Iterator<Item = String> {
+        let rejections = self.sources.iter().filter_map(source_view::rejections);
+        rejections
+            .chain(record_view::source_warnings(&self.source_records))
+            .chain(record_view::producer_warnings(&self.producer_records))
     }
 
     fn to_text(&self) -> String {
@@ -236,9 +277,8 @@ impl Status {
         let protections = protections.into_iter().filter(|(holds, _)| *holds).map(|(_, line)| line.to_owned());
         let warnings =
             self.warnings.iter().map(|Warning { node, text }| format!("\nwarning: {}: {text}", self.names.name(*node)));
-        // These are not problems of the cluster: one bad record must not fail `--check`.
-        let rejections = self.sources.iter().filter_map(source_view::rejections);
-        let problems = self.problems.iter().cloned().chain(rejections).map(|problem| format!("\nwarning: {problem}"));
+        let problems =
+            self.problems.iter().cloned().chain(self.record_warnings()).map(|problem| format!("\nwarning: {problem}"));
         let notes: String = protections.chain(problems).chain(warnings).collect();
         // With the names that CSV has, it would not fit 80 columns.
         let mut partitions = self.partitions_table(|id| self.names.name(id), ", ");

@@ -139,6 +139,18 @@ async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {
     Ok(())
 }
 
+/// Returns how many counted events of a cluster were erased or have expired.
+pub(super) async fn erased_events(client: &Client, timeout: Duration) -> Result<u64, Failure> {
+    let view = cluster_view::fetch(client, timeout).await?;
+    let (replicas, _) = fetch_digests(client, &view, Instant::now() + timeout).await?;
+    let of_partition = |partition: &PartitionView| {
+        let digests = replicas.iter().map(|replica| &replica.digest).filter(|digest| digest.partition == partition.id);
+        let silent = || Failure::new(Exit::Unavailable, format!("no replica of partition {} responded", partition.id));
+        digests.map(|digest| digest.erased).max().ok_or_else(silent)
+    };
+    view.partitions.iter().map(of_partition).sum()
+}
+
 fn time_left(give_up: Instant) -> Duration {
     give_up.saturating_duration_since(Instant::now()).max(POLL_INTERVAL)
 }

@@ -9,8 +9,9 @@ use cluster_base::environment::Environment;
 use hourmark_auth::Account;
 use hourmark_auth::account::InProgress;
 use hourmark_ingest::Intake;
-use hourmark_metrics::KafkaMetrics;
-use std::sync::Arc;
+use hourmark_metrics::{KafkaMetrics, RecordMetrics};
+use hourmark_model::format::RecordCounts;
+use std::sync::{Arc, Mutex};
 
 /// The parts of a node that serve producers.
 pub struct Context {
@@ -32,6 +33,10 @@ pub struct Context {
     pub bad_records: BadRecords,
     /// The port's own metrics. Events count in those of `intake`.
     pub metrics: KafkaMetrics,
+    /// Counts the acknowledged records.
+    pub counts: Arc<Mutex<RecordCounts>>,
+    /// The same as metrics.
+    pub record_metrics: RecordMetrics,
     /// Limits the warnings about clients.
     pub warnings: Warnings,
 }

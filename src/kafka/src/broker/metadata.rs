@@ -4,7 +4,7 @@ use super::context::{Context, Peer};
 use crate::codec::{Broker, ErrorCode, MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Describes the requested topics. A request for all topics lists none.
+/// Describes the requested topics. kafka-go requests all topics, and gets those that the settings name.
 pub(super) fn describe(context: &Context, request: MetadataRequest, peer: &Peer, client_id: &str) -> MetadataResponse {
     let brokers = context.directory.brokers();
     // Without the port, so that all connections of a client get the same leaders from all nodes.
@@ -18,11 +18,12 @@ pub(super) fn describe(context: &Context, request: MetadataRequest, peer: &Peer,
         let leaders = ranked(&brokers, xxh3_64_with_seed(name.as_bytes(), client)).into_iter().cycle();
         let partitions = (0..i32::from(context.partitions))
             .zip(leaders)
-            .map(|(index, leader)| PartitionMetadata { error: ErrorCode::NONE, index, leader })
+            .map(|(index, leader)| PartitionMetadata { error: ErrorCode::NONE, index, leader, epoch: None })
             .collect();
-        TopicMetadata { error: ErrorCode::NONE, name, partitions }
+        TopicMetadata { error: ErrorCode::NONE, name, id: 0, partitions }
     };
-    let topics = request.topics.into_iter().flatten().map(topic).collect();
+    let named = || context.topics.iter().filter(|name| *name != "*").cloned().collect();
+    let topics = request.topics.unwrap_or_else(named).into_iter().map(topic).collect();
     let controller_id = brokers.first().map_or(-1, |broker| broker.id);
     MetadataResponse { brokers, cluster_id: Some(context.directory.cluster_id()), controller_id, topics }
 }
@@ -34,7 +35,7 @@ pub(super) fn deny(context: &Context, request: MetadataRequest) -> MetadataRespo
 }
 
 fn denied(name: String) -> TopicMetadata {
-    TopicMetadata { error: ErrorCode::TOPIC_AUTHORIZATION_FAILED, name, partitions: Vec::new() }
+    TopicMetadata { error: ErrorCode::TOPIC_AUTHORIZATION_FAILED, name, id: 0, partitions: Vec::new() }
 }
 
 /// Orders the brokers by rendezvous hashing: the first one changes only if it fails, or if a node that ranks higher returns.

@@ -7,6 +7,7 @@ use crate::codec::{ErrorCode, Malformed, ProducePartition, ProduceRequest, Produ
 use crate::records::{self, RecordBatch};
 use crate::values::{Mapper, Values};
 use bytes::Bytes;
+use cluster_base::environment::lock;
 use futures::future::join_all;
 use hourmark_auth::{Account, Denied, RequestQuota};
 use hourmark_ingest::{AppendError, Error, Overloaded, Permit, Source, Submission};
@@ -26,6 +27,9 @@ const QUOTA_WAIT_MIN: Duration = Duration::from_millis(5);
 
 /// Clients retry after this error, which says that nothing was stored.
 const RETRY: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
+
+const REGROUPED: &str = "a retry has other records than the first attempt with its sequence, so some records may count twice; \
+                         use a client that resends its batches unchanged, such as sarama 1.48 or later";
 
 /// The outcome of a request.
 pub(super) struct Produced {
@@ -128,7 +132,7 @@ struct Target<'a> {
 impl Target<'_> {
     async fn acknowledge(self, batch: Result<Batch, Failure>, peer: &Peer) -> ProducedPartition {
         let stored = match batch {
-            Ok(batch) => self.store(batch).await,
+            Ok(batch) => self.store(batch, peer).await,
             Err(failure) => Err(failure),
         };
         let intake = &self.context.intake;
@@ -148,7 +152,7 @@ impl Target<'_> {
         failure.of(self.index)
     }
 
-    async fn store(&self, batch: Batch) -> Result<(), Failure> {
+    async fn store(&self, batch: Batch, peer: &Peer) -> Result<(), Failure> {
         self.context
             .check_topic(&self.topic)
             .map_err(|why| Failure::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))?;
@@ -186,6 +190,12 @@ impl Target<'_> {
             self.context.metrics.batches_not_idempotent.inc();
         }
         self.context.bad_records.report(&self.topic, self.index, &values, &receipt.rejections);
+        let counts = values.counts(&receipt.rejections);
+        *lock(&self.context.counts) += counts;
+        self.context.record_metrics.add("", &counts.named());
+        if counts.discarded > 0 {
+            self.context.warnings.warn_of_discarded(&peer.address, counts.discarded);
+        }
         Ok(())
     }
 
@@ -272,14 +282,14 @@ impl From<Error> for Failure {
         let code = match &error {
             Error::Overloaded(error) => return error.clone().into(),
             Error::Denied(Denied::OutOfScope { .. }) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-            Error::Denied(Denied::TooManyAtOnce { .. })
-            | Error::BatchTooLarge(_)
-            | Error::Append(AppendError::TooLarge) => ErrorCode::MESSAGE_TOO_LARGE,
+            // After `MESSAGE_TOO_LARGE`, Java 3 resends a small batch unchanged until it times out.
+            Error::Denied(Denied::TooManyAtOnce { .. }) => ErrorCode::INVALID_RECORD,
+            Error::BatchTooLarge(_) | Error::Append(AppendError::TooLarge) => ErrorCode::MESSAGE_TOO_LARGE,
             Error::Denied(_) => RETRY,
             // Some partitions may have stored their parts.
             Error::Append(_) | Error::TooManyProducers => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
             // Nothing of this batch counts, so the client may send it again under a new epoch.
-            Error::SequenceReused => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            Error::SequenceReused => return Failure::new(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, REGROUPED),
             // Among these are batches that are too old to deduplicate. A new epoch could count them twice, so they must not be retried.
             _ => ErrorCode::INVALID_RECORD,
         };

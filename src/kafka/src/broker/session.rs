@@ -157,7 +157,8 @@ fn api_versions(header: &Header) -> Vec<u8> {
         ApiRange::of::<ProduceRequest>(),
         ApiRange::of::<FetchRequest>(),
         ApiRange::of::<ListOffsetsRequest>(),
-        ApiRange::of::<MetadataRequest>(),
+        // Later versions have topic IDs and leader epochs, which the port lacks.
+        ApiRange { max: 8, ..ApiRange::of::<MetadataRequest>() },
         ApiRange::of::<FindCoordinatorRequest>(),
         ApiRange::of::<SaslHandshakeRequest>(),
         ApiRange::of::<ApiVersionsRequest>(),

@@ -79,6 +79,8 @@ impl Node {
             partitions: 3,
             bad_records: BadRecords::new(environment.clock.clone(), metrics.ingest.clone()),
             metrics: metrics.kafka.clone(),
+            counts: Arc::default(),
+            record_metrics: metrics.kafka_records.clone(),
             warnings: Warnings::default(),
             environment,
         };
@@ -362,4 +364,23 @@ async fn a_request_in_progress_is_acknowledged_when_the_node_stops() {
     }
     node.stop.send_replace(true);
     assert_eq!([client.outcome().await, client.outcome().await], [Some(ErrorCode::NONE), None]);
+}
+
+#[tokio::test]
+async fn a_request_for_all_topics_lists_the_configured_ones() {
+    let topics = Node::new(None).connect().call(MetadataRequest { topics: None }).await.topics;
+    assert_eq!(
+        Vec::from_iter(topics.iter().map(|topic| (topic.name.as_str(), topic.partitions.len()))),
+        [("events", 3), ("any", 3)]
+    );
+}
+
+#[tokio::test]
+async fn a_regrouped_retry_gets_an_error_that_names_the_cause() {
+    let node = Node::new(None);
+    assert_eq!(node.connect().produce(idempotent(0)).await, ErrorCode::NONE);
+    let spec = BatchSpec { producer_id: 9, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let response = node.connect().call(request(spec, &events(0)[..4])).await;
+    assert!(response.topics[0].partitions[0].message.as_ref().unwrap().contains("resends its batches unchanged"));
+    assert_eq!(node.counts(), [1; 10]);
 }

@@ -22,16 +22,37 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Logs why clients are rejected, at most once in ten seconds.
 #[derive(Debug, Default)]
-pub struct Warnings(Mutex<Option<Instant>>);
+pub struct Warnings {
+    rejected_at: Mutex<Option<Instant>>,
+    discarded_at: Mutex<Option<Instant>>,
+}
 
 impl Warnings {
     pub(super) fn warn(&self, client: &str, reason: &str) {
-        let mut last = lock(&self.0);
-        if last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
-            *last = Some(Instant::now());
+        if is_due(&self.rejected_at) {
             tracing::warn!(client, reason, "rejected a Kafka request");
         }
     }
+
+    pub(super) fn warn_of_discarded(&self, client: &str, records: u64) {
+        if is_due(&self.discarded_at) {
+            tracing::warn!(
+                client,
+                records,
+                "discarded invalid Kafka records; run `hourmark bad-records` to see examples"
+            );
+        }
+    }
+}
+
+/// Notes the time if a warning may be logged now.
+fn is_due(last: &Mutex<Option<Instant>>) -> bool {
+    let mut last = lock(last);
+    let is_due = last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
+    if is_due {
+        *last = Some(Instant::now());
+    }
+    is_due
 }
 
 /// Returns the response and its reason.

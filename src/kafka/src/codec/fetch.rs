@@ -126,6 +126,8 @@ impl Message for FetchRequest {
 pub struct FetchPartition {
     /// The partition's number.
     pub index: i32,
+    /// A leader with another epoch rejects the fetch.
+    pub leader_epoch: Option<u32>,
     /// The first offset that is needed.
     pub offset: i64,
     /// The size of this partition's records.
@@ -135,7 +137,7 @@ pub struct FetchPartition {
 impl Message for FetchPartition {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
         wire.field(&mut self.index)?;
-        wire.unused(9, -1_i32)?; // current_leader_epoch
+        wire.since(9, &mut self.leader_epoch)?;
         wire.field(&mut self.offset)?;
         wire.unused(5, -1_i64)?; // log_start_offset
         wire.field(&mut self.bytes_max)

@@ -13,16 +13,31 @@ pub struct MetadataRequest {
 
 impl Request for MetadataRequest {
     const KEY: i16 = 3;
-    const VERSIONS: RangeInclusive<i16> = 0..=8;
+    const VERSIONS: RangeInclusive<i16> = 0..=10;
     type Response = MetadataResponse;
 }
 
 impl Message for MetadataRequest {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
-        wire.field(&mut self.topics)?;
+        wire.flexible_since(9)?;
+        let mut topics = self.topics.take().map(|names| Vec::from_iter(names.into_iter().map(RequestedTopic)));
+        wire.field(&mut topics)?;
+        self.topics = topics.map(|topics| topics.into_iter().map(|topic| topic.0).collect());
         wire.unused(4, false)?; // allow_auto_topic_creation
         wire.unused(8, false)?; // include_cluster_authorized_operations
-        wire.unused(8, false) // include_topic_authorized_operations
+        wire.unused(8, false)?; // include_topic_authorized_operations
+        wire.tagged_fields()
+    }
+}
+
+#[derive(Default)]
+struct RequestedTopic(String);
+
+impl Message for RequestedTopic {
+    fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
+        wire.unused(10, 0_u128)?; // topic_id
+        wire.field(&mut self.0)?;
+        wire.tagged_fields()
     }
 }
 
@@ -41,12 +56,14 @@ pub struct MetadataResponse {
 
 impl Message for MetadataResponse {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
+        wire.flexible_since(9)?;
         wire.unused(3, 0_i32)?; // throttle_time_ms
         wire.field(&mut self.brokers)?;
         wire.since(2, &mut self.cluster_id)?;
         wire.since(1, &mut self.controller_id)?;
         wire.field(&mut self.topics)?;
-        wire.unused(8, i32::MIN) // cluster_authorized_operations
+        wire.unused(8, i32::MIN)?; // cluster_authorized_operations
+        wire.tagged_fields()
     }
 }
 
@@ -66,7 +83,8 @@ impl Message for Broker {
         wire.field(&mut self.id)?;
         wire.field(&mut self.host)?;
         wire.field(&mut self.port)?;
-        wire.unused(1, None::<String>) // rack
+        wire.unused(1, None::<String>)?; // rack
+        wire.tagged_fields()
     }
 }
 
@@ -77,6 +95,8 @@ pub struct TopicMetadata {
     pub error: ErrorCode,
     /// The topic's name.
     pub name: String,
+    /// Changes when the topic is recreated; 0 before Kafka 2.8.
+    pub id: u128,
     /// All partitions, in any order.
     pub partitions: Vec<PartitionMetadata>,
 }
@@ -85,9 +105,11 @@ impl Message for TopicMetadata {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
         wire.field(&mut self.error)?;
         wire.field(&mut self.name)?;
+        wire.since(10, &mut self.id)?;
         wire.unused(1, false)?; // is_internal
         wire.field(&mut self.partitions)?;
-        wire.unused(8, i32::MIN) // topic_authorized_operations
+        wire.unused(8, i32::MIN)?; // topic_authorized_operations
+        wire.tagged_fields()
     }
 }
 
@@ -100,6 +122,8 @@ pub struct PartitionMetadata {
     pub index: i32,
     /// The leading broker, or -1.
     pub leader: i32,
+    /// Grows with each election.
+    pub epoch: Option<u32>,
 }
 
 impl Message for PartitionMetadata {
@@ -107,10 +131,11 @@ impl Message for PartitionMetadata {
         wire.field(&mut self.error)?;
         wire.field(&mut self.index)?;
         wire.field(&mut self.leader)?;
-        wire.unused(7, -1_i32)?; // leader_epoch
+        wire.since(7, &mut self.epoch)?;
         wire.unused(0, vec![self.leader])?; // replica_nodes
         wire.unused(0, vec![self.leader])?; // isr_nodes
-        wire.unused(5, Vec::<i32>::new()) // offline_replicas
+        wire.unused(5, Vec::<i32>::new())?; // offline_replicas
+        wire.tagged_fields()
     }
 }
 

@@ -4,6 +4,8 @@
 //!
 //! Source: "Kafka protocol guide", <https://kafka.apache.org/protocol>.
 
+mod configs;
+mod epochs;
 mod error_code;
 mod fetch;
 mod frame;
@@ -14,6 +16,8 @@ mod session;
 mod tests;
 mod wire;
 
+pub use configs::{DescribeConfigsRequest, DescribeConfigsResponse, TopicConfig};
+pub use epochs::{EpochEnd, EpochEndRequest, EpochEndResponse, EpochPartition};
 pub use error_code::ErrorCode;
 pub use fetch::{
     AbortedTransaction, EARLIEST, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, LATEST,

@@ -80,7 +80,7 @@ proptest! {
         );
         let aborted = vec![AbortedTransaction { producer_id: offset, first_offset: 3 }];
         let fetched = FetchedPartition { index, error, high_watermark: offset, aborted, records, ..Default::default() };
-        let wanted = topics(&name, FetchPartition { index, offset, bytes_max: 5 });
+        let wanted = topics(&name, FetchPartition { index, leader_epoch: None, offset, bytes_max: 5 });
         assert_round_trip(
             4..=11,
             &FetchRequest { is_read_committed: true, topics: wanted, ..Default::default() },
@@ -92,11 +92,11 @@ proptest! {
             &ListOffsetsRequest { is_read_committed: true, topics: wanted },
             &ListOffsetsResponse { topics: topics(&name, ListedOffset { index, error, offset }) },
         );
-        let partitions = vec![PartitionMetadata { error, index, leader: 2 }];
+        let partitions = vec![PartitionMetadata { error, index, leader: 2, epoch: None }];
         let brokers = vec![Broker { id: 2, host: name.clone(), port: index }];
-        let described = vec![TopicMetadata { error, name: name.clone(), partitions }];
+        let described = vec![TopicMetadata { error, name: name.repeat(30), id: 0, partitions }];
         assert_round_trip(
-            2..=8,
+            2..=10,
             &MetadataRequest { topics: Some(vec![name.clone()]) },
             &MetadataResponse { brokers, cluster_id: Some(name), controller_id: 2, topics: described },
         );

@@ -27,6 +27,8 @@ pub trait Request: Message {
 /// A message that is being read or written.
 pub struct Wire {
     pub(super) version: i16,
+    /// Whether lengths are varints, and each structure ends with tagged fields (KIP-482).
+    is_flexible: bool,
     direction: Direction,
 }
 
@@ -53,7 +55,11 @@ impl<P> Topic<P> {
 
 /// Reads a message whose arrays have at most `elements_max` elements in total. Returns it with the bytes that follow.
 pub(super) fn read<M: Message>(bytes: Bytes, version: i16, elements_max: usize) -> Result<(M, Bytes), Malformed> {
-    let mut wire = Wire { version, direction: Direction::Reading { rest: bytes, elements_left: elements_max } };
+    let mut wire = Wire {
+        version,
+        is_flexible: false,
+        direction: Direction::Reading { rest: bytes, elements_left: elements_max },
+    };
     let mut message = M::default();
     message.fields(&mut wire)?;
     match wire.direction {
@@ -64,7 +70,7 @@ pub(super) fn read<M: Message>(bytes: Bytes, version: i16, elements_max: usize) 
 
 /// Appends a message to `bytes`.
 pub(super) fn write(bytes: Vec<u8>, mut message: impl Message, version: i16) -> Vec<u8> {
-    let mut wire = Wire { version, direction: Direction::Writing(bytes) };
+    let mut wire = Wire { version, is_flexible: false, direction: Direction::Writing(bytes) };
     message.fields(&mut wire).expect("only reading can fail");
     match wire.direction {
         Direction::Writing(bytes) => bytes,
@@ -86,6 +92,48 @@ impl Wire {
     /// A field that exists from this version on, and is written as `value` and skipped when it is read.
     pub(super) fn unused(&mut self, version: i16, mut value: impl Message) -> Result<(), Malformed> {
         self.since(version, &mut value)
+    }
+
+    /// Begins a message that is flexible from this version on. Its header then ends with tagged fields.
+    pub(super) fn flexible_since(&mut self, version: i16) -> Result<(), Malformed> {
+        self.is_flexible = self.version >= version;
+        self.tagged_fields()
+    }
+
+    /// Ends a structure. No tagged field is written, and all are skipped when they are read.
+    pub(super) fn tagged_fields(&mut self) -> Result<(), Malformed> {
+        if self.is_flexible {
+            for _ in 0..self.varint(0)? {
+                self.varint(0)?;
+                let size = self.varint(0)?;
+                self.slice(&[], size)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn varint(&mut self, value: usize) -> Result<usize, Malformed> {
+        let mut read = 0;
+        for shift in (0..32).step_by(7) {
+            let rest = value >> shift;
+            let [byte] = self.fixed([if rest < 0x80 { rest as u8 } else { rest as u8 | 0x80 }])?;
+            read |= usize::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok(read);
+            }
+        }
+        Err(Malformed("a varint is too long"))
+    }
+
+    /// The length of a string; `None` for null.
+    fn short_length(&mut self, length: Option<usize>) -> Result<Option<usize>, Malformed> {
+        if self.is_flexible {
+            let length = self.length(length)?;
+            return if length > Some(i16::MAX as usize) { Err(Malformed("a string is too long")) } else { Ok(length) };
+        }
+        let mut length = length.map_or(-1, |length| length as i16);
+        self.field(&mut length)?;
+        Ok(usize::try_from(length).ok())
     }
 
     fn fixed<const N: usize>(&mut self, mut value: [u8; N]) -> Result<[u8; N], Malformed> {
@@ -111,6 +159,9 @@ impl Wire {
 
     /// The length of bytes or of an array; `None` for null.
     fn length(&mut self, length: Option<usize>) -> Result<Option<usize>, Malformed> {
+        if self.is_flexible {
+            return Ok(self.varint(length.map_or(0, |length| length + 1))?.checked_sub(1));
+        }
         let mut length = length.map_or(-1, |length| i32::try_from(length).expect("frames are smaller than 2 GiB"));
         self.field(&mut length)?;
         Ok(usize::try_from(length).ok())
@@ -141,6 +192,21 @@ impl Message for i64 {
     }
 }
 
+/// A UUID.
+impl Message for u128 {
+    fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
+        wire.fixed(self.to_be_bytes()).map(|bytes| *self = u128::from_be_bytes(bytes))
+    }
+}
+
+/// A leader epoch, which is -1 if it is unknown.
+impl Message for Option<u32> {
+    fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
+        let mut epoch = self.map_or(-1, u32::cast_signed);
+        wire.field(&mut epoch).map(|()| *self = epoch.try_into().ok())
+    }
+}
+
 impl Message for bool {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
         wire.fixed([u8::from(*self)]).map(|[byte]| *self = byte != 0)
@@ -151,9 +217,7 @@ impl Message for bool {
 impl Message for Option<String> {
     fn fields(&mut self, wire: &mut Wire) -> Result<(), Malformed> {
         let text = self.as_deref().map(|text| &text[..text.floor_char_boundary(i16::MAX as usize)]);
-        let mut length = text.map_or(-1, |text| text.len() as i16);
-        wire.field(&mut length)?;
-        let Ok(length) = usize::try_from(length) else {
+        let Some(length) = wire.short_length(text.map(str::len))? else {
             *self = None;
             return Ok(());
         };

@@ -16,7 +16,7 @@ use rustls::{ClientConfig, RootCertStore};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
 const CLIENT_ID: &str = "hourmark";
@@ -40,6 +40,8 @@ pub struct Connection {
     stream: Box<dyn Stream>,
     versions: ApiVersionsResponse,
     correlation_id: i32,
+    /// Shortly before the login expires, if it does (KIP-368).
+    renew_at: Option<Instant>,
 }
 
 impl Connector {
@@ -57,6 +59,14 @@ impl Connector {
         connected.unwrap_or_else(|_| Err(format!("cannot connect to broker {address}: timed out")))
     }
 
+    /// Replaces a connection whose login is about to expire, because the broker would close it.
+    pub async fn renew(&self, connection: &mut Connection) -> Result<(), String> {
+        if connection.renew_at.is_some_and(|at| at <= Instant::now()) {
+            *connection = self.connect(&connection.address).await?;
+        }
+        Ok(())
+    }
+
     async fn connect_and_log_in(&self, address: &str) -> Result<Connection, String> {
         let stream = self.environment.network.connect(address).await;
         let mut stream = stream.map_err(|error| format!("cannot connect to broker {address}: {error}"))?;
@@ -64,7 +74,10 @@ impl Connector {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
             let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("broker {address}: {error}"))?;
             let encrypted = tls.connect(name, stream).await.map_err(|error| {
-                format!("TLS with broker {address} failed: {error}; check that the port uses TLS, and check --kafka-ca")
+                format!(
+                    "TLS with broker {address} failed: {error}; check that the port uses TLS, and check --kafka-ca; \
+                     the broker's certificate must be X.509 version 3, with {host} as a subject alternative name"
+                )
             })?;
             stream = Box::new(encrypted);
         }
@@ -73,6 +86,7 @@ impl Connector {
             stream,
             versions: ApiVersionsResponse::default(),
             correlation_id: 0,
+            renew_at: None,
         };
         let versions = connection.exchange(ApiVersionsRequest {}, 0).await;
         connection.versions =
@@ -107,6 +121,10 @@ impl Connector {
 }
 
 impl Connection {
+    pub fn supports<R: Request>(&self) -> bool {
+        self.versions.version_of::<R>().is_some()
+    }
+
     /// Sends a request in the highest version that both sides support, and returns the response.
     pub async fn call<R: Request + Send>(&mut self, request: R) -> Result<R::Response, String> {
         let Some(version) = self.versions.version_of::<R>() else {
@@ -139,6 +157,9 @@ impl Connection {
         if response.error != ErrorCode::NONE {
             let (address, error) = (&self.address, response.error);
             return Err(format!("broker {address} rejected the login: {error}; check the user name and the password"));
+        }
+        if let Ok(lifetime_ms @ 1..) = u64::try_from(response.session_lifetime_ms) {
+            self.renew_at = Instant::now().checked_add(Duration::from_millis(lifetime_ms / 4 * 3));
         }
         Ok(response.token)
     }

@@ -6,7 +6,7 @@ use crate::values::{Mapper, Values};
 use cluster_base::PartitionId;
 use hourmark_ingest::{Permit, Source as _};
 use hourmark_model::domain::{Expiry, RouteTemplates, TimeLimits, slot_of};
-use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, WEIGHTED_BATCH_BYTES_MAX};
+use hourmark_model::format::{Batch, BatchBuilder, CountedOffsets, RecordCounts, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::{Batches, Expired, Reason, Rejections, Sink};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -24,6 +24,9 @@ pub struct Chunk {
     pub topic_partition: i32,
     /// The offset after its last one.
     pub end: u64,
+    /// The leader epoch of the record batch in which it ends.
+    pub epoch: Option<u32>,
+    pub counts: RecordCounts,
     pub batches: Batches,
     pub rejections: Rejections,
     /// Kept for the sample of bad records.
@@ -60,12 +63,7 @@ impl Chunk {
         self.batches.iter().map(|(_, events, _)| u64::from(*events)).sum()
     }
 
-    /// Returns the number of its lines and binary values that are not events.
-    pub fn rejected(&self) -> u64 {
-        self.rejections.count + self.values.unreadable().values().map(|skipped| skipped.count).sum::<u64>()
-    }
-
-    /// Returns the error code of one of those.
+    /// Returns the error code of one of its bad records.
     pub fn rejection(&self) -> Option<&'static str> {
         let of_line = self.rejections.listed.last().map(|(_, reason)| reason.code());
         of_line.or_else(|| self.values.unreadable().keys().next().map(|reason| reason.code()))
@@ -89,6 +87,8 @@ impl Decoder {
         // `values` has the records of `start..end`.
         let mut start = wanted.start;
         let mut end = wanted.start;
+        let mut epoch = None;
+        let mut offsets_present = 0;
         let mut read_batches = || -> Result<(), records::Error> {
             while end < wanted.end && self.budget_bytes > 0 {
                 let Some(batch) = RecordBatch::take(&mut bytes)? else { break };
@@ -96,6 +96,7 @@ impl Decoder {
                 let records = batch.decompress(self.batch_bytes_max, permit)?;
                 let decompressed = permit.bytes() - reserved;
                 self.budget_bytes = self.budget_bytes.saturating_sub(records.bytes());
+                epoch = batch.leader_epoch;
                 aborted.reach(&batch);
                 let is_visible = !batch.is_control() && !aborted.contains(&batch);
                 for record in records.iter() {
@@ -105,10 +106,11 @@ impl Decoder {
                     }
                     // A response starts with the whole batch that contains the requested offset.
                     let offset = u64::try_from(record.offset).ok().filter(|offset| (end..wanted.end).contains(offset));
+                    offsets_present += u64::from(offset.is_some());
                     let Some(offset) = offset.filter(|_| is_visible) else { continue };
                     if start < offset && values.bytes() + record.value.map_or(0, <[u8]>::len) > CHUNK_BYTES_MAX {
                         let full = std::mem::replace(&mut values, Values::new(self.mapper.clone()));
-                        chunks.push(self.finish(index, offset, full, permit)?);
+                        chunks.push(self.finish(index, offset, epoch, full, permit)?);
                         start = offset;
                     }
                     values.push(&record);
@@ -126,7 +128,9 @@ impl Decoder {
             return Err(error);
         }
         if start < end {
-            chunks.push(self.finish(index, end, values, permit)?);
+            let mut last = self.finish(index, end, epoch, values, permit)?;
+            last.counts.compacted = (end - wanted.start).saturating_sub(offsets_present);
+            chunks.push(last);
         }
         Ok(chunks)
     }
@@ -135,6 +139,7 @@ impl Decoder {
         &mut self,
         topic_partition: i32,
         end: u64,
+        epoch: Option<u32>,
         values: Values,
         permit: &mut Permit,
     ) -> Result<Chunk, records::Error> {
@@ -145,10 +150,13 @@ impl Decoder {
             let slot = slot_of(app);
             if ahead.iter().any(|counted| counted.has_slot(slot)) { COUNTED } else { slots[usize::from(slot)].0 }
         };
-        let mut sink = Sink::new(&mut self.builder, self.limits, Expired::by(self.expiry.as_deref()), &partition_of);
+        let since = self.mapper.since.filter(|since| *since > self.limits.earliest);
+        let limits = TimeLimits { earliest: since.unwrap_or(self.limits.earliest), ..self.limits };
+        let mut sink = Sink::new(&mut self.builder, limits, Expired::by(self.expiry.as_deref()), &partition_of);
         sink.use_templates(self.templates.clone());
         values.read_into(&mut sink);
         let (mut batches, mut rejections) = sink.finish();
+        let before_since = since.map_or(0, |_| forget(&mut rejections, Reason::TimestampOutOfRange));
         batches.retain(|(partition, ..)| *partition != COUNTED);
         // Only a single record of very many lines can be this large. It must not block the records after it.
         if batches.iter().any(|(_, _, batch)| batch.len() > Batch::bytes_max(batch)) {
@@ -158,7 +166,8 @@ impl Decoder {
         }
         let bytes = values.bytes() + batches.iter().map(|(_, _, batch)| batch.len()).sum::<usize>();
         permit.grow(bytes).map_err(records::Error::Overloaded)?;
-        Ok(Chunk { topic_partition, end, batches, rejections, values })
+        let counts = RecordCounts { before_since, ..values.counts(&rejections) };
+        Ok(Chunk { topic_partition, end, epoch, counts, batches, rejections, values })
     }
 }
 
@@ -178,6 +187,14 @@ impl Aborted {
     fn contains(&self, batch: &RecordBatch) -> bool {
         batch.is_transactional() && self.producers.contains(&batch.producer_id)
     }
+}
+
+/// Removes the rejections that have this reason, and returns their number.
+fn forget(rejections: &mut Rejections, reason: Reason) -> u64 {
+    let count = rejections.tallies.extract_if(.., |(_, other), _| *other == reason).map(|(_, count)| count).sum();
+    rejections.listed.retain(|(_, other)| *other != reason);
+    rejections.count -= count;
+    count
 }
 
 /// The key of a control record is a version and a type, of two bytes each.

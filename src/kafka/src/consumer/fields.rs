@@ -1,7 +1,7 @@
 //! Reads the field mapping of a source's definition.
 
 use crate::values::Mapper;
-use hourmark_model::domain::AppId;
+use hourmark_model::domain::{AppId, EventTime, Hour};
 use hourmark_readers::Options;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,6 +15,7 @@ const EXCLUDES_MAX: usize = 32;
 pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<Mapper, String> {
     let mut options = Options::default();
     let mut weight_field = None;
+    let mut since = None;
     for (name, value) in fields {
         if !(1..=VALUE_CHARACTERS_MAX).contains(&value.chars().count()) {
             return Err(format!("{name} must have 1 to {VALUE_CHARACTERS_MAX} characters"));
@@ -36,6 +37,7 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
             "status_field" => options.status = Some(value.clone()),
             "error_status" => options.error_statuses = parse(name, value)?,
             "where" => options.filter = Some(parse(name, value)?),
+            "since" => since = Some(start_of_hour(value)?),
             "weight_field" => weight_field = Some(value.as_str()),
             _ => return Err(format!("{name:?} is not an option for the JSON values of a topic")),
         }
@@ -46,7 +48,15 @@ pub fn mapper(fields: &BTreeMap<String, String>, exclude: &[String]) -> Result<M
     for pattern in exclude {
         options.exclude.push(parse("exclude", pattern)?);
     }
-    Ok(Mapper::new(&options)?.with_weights(weight_field))
+    let mut mapper = Mapper::new(&options)?.with_weights(weight_field);
+    mapper.since = since;
+    Ok(mapper)
+}
+
+/// Only whole hours can be erased, so only they can be replayed.
+fn start_of_hour(text: &str) -> Result<EventTime, String> {
+    let time = Hour::parse_border(text).filter(|time| time.hour().start() == *time);
+    time.ok_or_else(|| "invalid since: expected an hour such as 2026-11-22T20 (UTC)".to_owned())
 }
 
 fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, String> {

@@ -11,16 +11,22 @@
 
 mod connection;
 mod decode;
+mod divergence;
 mod fields;
 mod offsets;
+mod preview;
 mod reader;
 mod scram;
+mod stops;
 #[cfg(test)]
 mod tests;
 mod topic;
 mod writer;
 
+pub use divergence::rewind;
 pub use fields::mapper;
-pub use reader::{HOW_TO_REPLACE, PartitionProgress, Progress, Reader, StoredOffsets};
+pub use preview::{Preview, preview};
+pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};
+pub use stops::{DIVERGED, HOW_TO_REPLACE};
 pub use topic::{Position, Topic};
 pub use writer::Writer;

@@ -7,8 +7,9 @@
 //! ```
 
 use cluster_base::PartitionId;
-use hourmark_model::format::{CountedOffsets, TopicOffsets};
+use hourmark_model::format::{CountedOffsets, Origin, TopicOffsets};
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::ops::Range;
 
 /// The offsets that each Hourmark partition will have stored once the ranges in flight are committed.
@@ -51,6 +52,30 @@ impl Offsets {
             }
         }
         ranges
+    }
+
+    /// Returns whether all Hourmark partitions have the same records of a topic partition.
+    pub fn is_level(&self, topic_partition: i32) -> bool {
+        self.wanted(topic_partition).end == u64::MAX
+    }
+
+    /// Returns the highest offset whose leader epoch is known, and that epoch. Valid until the offsets [advance](Offsets::advance).
+    pub fn furthest(&self, topic_partition: i32) -> Option<(u64, u32)> {
+        self.all()
+            .filter_map(|offsets| {
+                offsets.get(&topic_partition).copied().zip(Origin::of(offsets, topic_partition).epoch)
+            })
+            .max()
+    }
+
+    /// Returns the [topic](Origin::topic) that the offsets belong to.
+    pub fn topic(&self) -> Option<NonZeroU32> {
+        self.all()
+            .find_map(|offsets| offsets.range(0..).find_map(|(partition, _)| Origin::of(offsets, *partition).topic))
+    }
+
+    fn all(&self) -> impl Iterator<Item = &TopicOffsets> {
+        self.stored.values().chain([&self.start]).chain(self.counted.iter().map(|counted| &counted.offsets))
     }
 
     fn start_of(&self, topic_partition: i32) -> u64 {

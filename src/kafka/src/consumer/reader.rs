@@ -4,12 +4,16 @@
 //! It can also be dropped at any time.
 
 use super::decode::Chunk;
+use super::divergence::divergences;
 use super::fields;
 use super::offsets::Offsets;
-use super::topic::{Client, Leader, Position, Topic};
+use super::stops::{
+    explain_divergence, explain_gaps, explain_other_cluster, explain_other_topic, explain_unreadable, first_batch,
+};
+use super::topic::{Client, Leader, Topic};
 use super::writer::Writer;
-use crate::codec::{ErrorCode, FetchedPartition};
-use crate::records::{self, RecordBatch};
+use crate::codec::ErrorCode;
+use crate::records;
 use crate::values::Mapper;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,12 +23,14 @@ use futures::FutureExt as _;
 use futures::future::{join, join_all};
 use hourmark_ingest::Permit;
 use hourmark_ingest::intake::catching_panics;
-use hourmark_model::format::{Part, SourceDefinition, SourceFence, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{
+    Origin, Part, RecordCounts, SourceDefinition, SourceFence, SourceId, SourceRange, TopicOffsets,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -35,17 +41,12 @@ const ROUND_BYTES: usize = 4 << 20;
 const ROUND_DECOMPRESSED_BYTES: usize = 16 << 20;
 /// How long a broker collects records for a reader that has caught up.
 const FETCH_WAIT: Duration = Duration::from_millis(250);
+/// The wait after a broker has withheld records. Kafka 3.6 and 3.7 cancel a read from tiered storage when the wait ends.
+const SLOW_FETCH_WAIT: Duration = Duration::from_secs(10);
 /// How soon added partitions are noticed.
 const METADATA_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_WAIT_MIN: Duration = Duration::from_millis(100);
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The partitions whose missing offsets a message lists.
-const GAPS_LISTED_MAX: usize = 10;
-
-/// The end of each message that advises a new source, which has no offsets and so can count records again.
-pub const HOW_TO_REPLACE: &str = "remove the source and add it again (if the topic has records that were already counted, \
-                                  erase their events first or use --from latest)";
-
 /// Reads the offsets that the Hourmark partitions have stored. `hourmark-node` implements it.
 #[async_trait]
 pub trait StoredOffsets: Send + Sync + 'static {
@@ -85,6 +86,8 @@ pub struct Reader {
     definition: SourceDefinition,
     /// The stamp of its ranges.
     revision: AtomicU64,
+    stores_origins: AtomicBool,
+    counts: Mutex<RecordCounts>,
     writer: Arc<Writer>,
     stored: Arc<dyn StoredOffsets>,
     progress: Mutex<Progress>,
@@ -98,6 +101,10 @@ struct Round {
     permits: Vec<Permit>,
     /// Whether more records can be fetched immediately.
     is_behind: bool,
+    /// Whether a partition has unread records, but returned none.
+    is_withheld: bool,
+    /// Describes a partition whose leader lacks records that were read.
+    diverged: Option<String>,
     /// The topic partitions that do not have the requested offset.
     out_of_range: Vec<i32>,
     /// Describes a batch that cannot be read.
@@ -113,7 +120,35 @@ struct Fetch<'a> {
     mapper: &'a Arc<Mapper>,
     offsets: &'a Offsets,
     leader_count: usize,
-    wait: Duration,
+    pace: Pace,
+}
+
+/// What the previous round means for a fetch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    /// There was none, so the leaders must first be checked for divergence.
+    First,
+    Behind,
+    Withheld,
+    CaughtUp,
+}
+
+impl Pace {
+    fn after(round: &Round) -> Pace {
+        match round {
+            Round { is_behind: true, .. } => Pace::Behind,
+            Round { is_withheld: true, .. } => Pace::Withheld,
+            _ => Pace::CaughtUp,
+        }
+    }
+
+    fn wait(self) -> Duration {
+        match self {
+            Pace::First | Pace::Behind => Duration::ZERO,
+            Pace::Withheld => SLOW_FETCH_WAIT,
+            Pace::CaughtUp => FETCH_WAIT,
+        }
+    }
 }
 
 impl Progress {
@@ -141,6 +176,8 @@ impl Reader {
             name: name.to_owned(),
             definition,
             revision: AtomicU64::new(0),
+            stores_origins: AtomicBool::new(false),
+            counts: Mutex::default(),
             writer,
             stored,
             progress: Mutex::default(),
@@ -155,6 +192,16 @@ impl Reader {
     /// Notes that the source is active in this revision of the definitions, so that its ranges pass older [fences](SourceFence).
     pub fn confirm(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
+    }
+
+    /// Notes that all replicas can store the [`Origin`] of an offset.
+    pub fn store_origins(&self) {
+        self.stores_origins.store(true, Ordering::Relaxed);
+    }
+
+    /// Counts the records that it has committed.
+    pub fn counts(&self) -> RecordCounts {
+        *lock(&self.counts)
     }
 
     /// Returns how far it is.
@@ -176,23 +223,44 @@ impl Reader {
         }
     }
 
+    /// Reads only until all Hourmark partitions have the same records, so that the field mapping can change.
+    pub async fn level(&self) -> Result<(), String> {
+        let definition = &self.definition;
+        let mapper = Arc::new(fields::mapper(&definition.fields, &definition.exclude)?);
+        let mut topic = Topic::open(&self.writer.environment, &definition.brokers, &definition.topic).await?;
+        let mut offsets = self.load_offsets().await?;
+        explain_other_topic(&topic, &offsets).map_or(Ok(()), Err)?;
+        let mut pace = Pace::First;
+        loop {
+            topic.retain(|partition| !offsets.is_level(partition));
+            if topic.partitions().is_empty() {
+                return Ok(());
+            }
+            let mut round = self.fetch(&mut topic, &mapper, &mut offsets, pace).await;
+            round.diverged.take().or(round.error.take()).map_or(Ok(()), Err)?;
+            pace = Pace::after(&round);
+            self.commit(round).await?;
+        }
+    }
+
     /// Reads from the stored offsets. Returns the reason to stop, or an error after which to start over.
     async fn read(&self, backoff: &mut Backoff) -> Result<String, String> {
         let definition = &self.definition;
         let mapper = Arc::new(fields::mapper(&definition.fields, &definition.exclude)?);
         let mut topic = Topic::open(&self.writer.environment, &definition.brokers, &definition.topic).await?;
-        if let (Some(expected), Some(found)) = (definition.kafka_cluster.as_deref(), topic.cluster_id())
-            && expected != found
-        {
-            return Ok(format!(
-                "the brokers belong to Kafka cluster {found:?}, but the offsets are those of {expected:?}; to read the \
-                 new cluster, {HOW_TO_REPLACE}"
-            ));
+        if let Some(reason) = explain_other_cluster(definition, &topic) {
+            return Ok(reason);
         }
         let mut offsets = self.load_offsets().await?;
+        if let Some(reason) = explain_other_topic(&topic, &offsets) {
+            return Ok(reason);
+        }
         self.note_partitions(&topic, &offsets);
         let mut refreshed = Instant::now();
-        let mut round = self.fetch(&mut topic, &mapper, &mut offsets, Duration::ZERO).await;
+        let mut round = self.fetch(&mut topic, &mapper, &mut offsets, Pace::First).await;
+        if let Some(reason) = round.diverged.take() {
+            return Ok(reason);
+        }
         // Only offsets that were just loaded prove a gap. Later, another reader may have read the records in time.
         if !round.out_of_range.is_empty() {
             return explain_gaps(&mut topic, &offsets, &round.out_of_range).await;
@@ -209,8 +277,8 @@ impl Reader {
                 }
                 return Err(error);
             }
-            let wait = if round.is_behind { Duration::ZERO } else { FETCH_WAIT };
-            let (next, committed) = join(self.fetch(&mut topic, &mapper, &mut offsets, wait), self.commit(round)).await;
+            let pace = Pace::after(&round);
+            let (next, committed) = join(self.fetch(&mut topic, &mapper, &mut offsets, pace), self.commit(round)).await;
             committed?;
             round = next;
             backoff.reset();
@@ -236,10 +304,10 @@ impl Reader {
     }
 
     /// Fetches and decodes a round, and advances `offsets` past it.
-    async fn fetch(&self, topic: &mut Topic, mapper: &Arc<Mapper>, offsets: &mut Offsets, wait: Duration) -> Round {
+    async fn fetch(&self, topic: &mut Topic, mapper: &Arc<Mapper>, offsets: &mut Offsets, pace: Pace) -> Round {
         let mut round = Round { error: topic.check_leaders().err(), ..Round::default() };
         let fetch =
-            Fetch { client: &topic.client, mapper, offsets: &*offsets, leader_count: topic.leaders.len(), wait };
+            Fetch { client: &topic.client, mapper, offsets: &*offsets, leader_count: topic.leaders.len(), pace };
         let mut fetches = Vec::new();
         for leader in &mut topic.leaders {
             fetches.push(self.fetch_from(leader, fetch));
@@ -251,12 +319,20 @@ impl Reader {
             round.permits.append(&mut share.permits);
             round.out_of_range.append(&mut share.out_of_range);
             round.is_behind |= share.is_behind;
+            round.is_withheld |= share.is_withheld;
+            round.diverged = round.diverged.or(share.diverged);
             round.unreadable = round.unreadable.or(share.unreadable);
             round.error = round.error.or(share.error);
         }
+        if !round.chunks.is_empty()
+            && let Err(error) = topic.confirm_id().await
+        {
+            return Round { error: Some(error), ..Round::default() };
+        }
         for chunk in &round.chunks {
+            let origin = Origin { topic: topic.client.id, epoch: chunk.epoch };
             for (partition, range) in offsets.advance(chunk.topic_partition, chunk.end) {
-                round.parts.entry(partition).or_default().push(self.part(chunk, partition, range));
+                round.parts.entry(partition).or_default().push(self.part(chunk, partition, range, origin));
             }
         }
         round
@@ -264,10 +340,15 @@ impl Reader {
 
     /// Returns one leader's share of a round, without parts.
     async fn fetch_from(&self, leader: &mut Leader, fetch: Fetch<'_>) -> Result<Round, String> {
+        if fetch.pace == Pace::First
+            && let Some(divergence) = divergences(leader, fetch.client, fetch.offsets).await?.first()
+        {
+            return Ok(Round { diverged: Some(explain_divergence(divergence)), ..Round::default() });
+        }
         let mut wanted: BTreeMap<i32, Range<u64>> =
             leader.partitions.iter().map(|partition| (*partition, fetch.offsets.wanted(*partition))).collect();
         let starts: Vec<u64> = leader.partitions.iter().map(|partition| wanted[partition].start).collect();
-        let fetched = leader.fetch(fetch.client, starts, ROUND_BYTES / fetch.leader_count, fetch.wait).await?;
+        let fetched = leader.fetch(fetch.client, starts, ROUND_BYTES / fetch.leader_count, fetch.pace.wait()).await?;
 
         let mut round = Round::default();
         let mut permit = self.writer.intake.admit().map_err(|error| error.to_string())?;
@@ -283,7 +364,11 @@ impl Reader {
             }
             self.note_end(partition.index, wanted.start, partition.high_watermark);
             permit.grow(partition.records.len()).map_err(|error| error.to_string())?;
-            if !partition.records.is_empty() {
+            if partition.records.is_empty() {
+                // A fetch that does not wait proves nothing.
+                round.is_withheld |=
+                    wanted.start.cast_signed() < partition.last_stable_offset && !fetch.pace.wait().is_zero();
+            } else {
                 readable.push((partition, wanted));
             }
         }
@@ -322,9 +407,11 @@ impl Reader {
         Ok(round)
     }
 
-    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>) -> Part {
+    fn part(&self, chunk: &Chunk, partition: PartitionId, offsets: Range<u64>, origin: Origin) -> Part {
         let range = SourceRange { source: self.definition.id, topic_partition: chunk.topic_partition, offsets };
-        let identity = Some(SourceFence::stamp(&range, self.revision.load(Ordering::Relaxed)));
+        let identity = SourceFence::stamp(&range, self.revision.load(Ordering::Relaxed));
+        let identity =
+            Some(if self.stores_origins.load(Ordering::Relaxed) { origin.stamp(identity) } else { identity });
         match chunk.batches.iter().find(|(id, ..)| *id == partition.0) {
             Some((_, events, batch)) => Part { identity, events: *events, batch: batch.clone() },
             None => Part { identity, events: 0, batch: Bytes::new() },
@@ -335,11 +422,12 @@ impl Reader {
         let Round { chunks, parts, permits, .. } = round;
         self.writer.commit(parts).await?;
         for chunk in chunks {
-            self.writer.report(&self.definition.topic, &chunk);
+            self.writer.report(&self.name, &self.definition.topic, &chunk);
+            *lock(&self.counts) += chunk.counts;
             let mut progress = lock(&self.progress);
             progress.partitions.entry(chunk.topic_partition).or_default().offset = chunk.end;
             progress.accepted += chunk.accepted();
-            progress.rejected += chunk.rejected();
+            progress.rejected += chunk.counts.discarded;
             if let Some(code) = chunk.rejection() {
                 progress.last_rejection = Some(code.to_owned());
             }
@@ -378,56 +466,4 @@ impl Reader {
         }
         progress.error = Some(error);
     }
-}
-
-/// Returns the offsets from `start` to the end of the first fetched batch. A corrupt header can claim any end.
-fn first_batch(fetched: &FetchedPartition, start: u64) -> Range<u64> {
-    let claimed = RecordBatch::claimed_next_offset(&fetched.records).filter(|end| *end <= fetched.high_watermark);
-    start..claimed.and_then(|end| u64::try_from(end).ok()).unwrap_or(0).max(start + 1)
-}
-
-fn explain_unreadable(partition: i32, offsets: &Range<u64>, error: &records::Error) -> String {
-    let remedy = match error {
-        records::Error::TooLarge(_) => "to count them, raise body_bytes_max on all nodes and resume the source; ",
-        _ => "",
-    };
-    format!(
-        "cannot read offsets {} to {} of partition {partition}: {error}; {remedy}to continue without them, run \
-         `hourmark source resume` with --skip-to {partition}:{}",
-        offsets.start,
-        offsets.end - 1,
-        offsets.end
-    )
-}
-
-/// Says which offsets these partitions lack. Fails if they lack none by now.
-async fn explain_gaps(topic: &mut Topic, offsets: &Offsets, partitions: &[i32]) -> Result<String, String> {
-    let earliest = topic.offsets(Position::Earliest).await?;
-    let ends = topic.offsets(Position::End).await?;
-    let mut gaps = Vec::new();
-    let mut missing: u64 = 0;
-    for partition in partitions {
-        let next = offsets.wanted(*partition).start;
-        if let Some(end) = ends.get(partition).filter(|end| **end < next) {
-            return Ok(format!(
-                "partition {partition} ends at offset {end}, but was read up to {next}, so the topic was recreated or \
-                 has lost records; to read it as a new topic, {HOW_TO_REPLACE}"
-            ));
-        }
-        if let Some(first) = earliest.get(partition).filter(|first| **first > next) {
-            missing = missing.saturating_add(first - next);
-            gaps.push(format!("offsets {next} to {} of partition {partition}", first - 1));
-        }
-    }
-    if gaps.is_empty() {
-        return Err("a broker has rejected an offset that the topic has".to_owned());
-    }
-    let others = gaps.len().saturating_sub(GAPS_LISTED_MAX);
-    gaps.truncate(GAPS_LISTED_MAX);
-    gaps.extend((others > 0).then(|| format!("and offsets of {others} more partitions")));
-    Ok(format!(
-        "Kafka has deleted up to {missing} records before they were read: {}; to continue without them, run \
-         `hourmark source resume NAME --skip-missing`",
-        gaps.join(", ")
-    ))
 }

@@ -1,6 +1,7 @@
 //! Readers between a fake Kafka cluster and a fake log, on a paused clock.
 
 mod broker;
+mod corrections;
 mod log;
 
 use super::reader::Reader;
@@ -44,7 +45,7 @@ impl World {
         let metrics = Metrics::new().ingest;
         let bad_records = BadRecords::new(environment.clock.clone(), metrics.clone());
         let intake = Intake::new(&environment, log.clone(), Settings::default(), metrics);
-        let writer = Arc::new(Writer::new(&environment, intake, log.clone(), bad_records.clone()));
+        let writer = Arc::new(Writer::new(&environment, intake, log.clone(), bad_records.clone(), Default::default()));
         let addresses = ["gone:9092", "broker-0:9092", "broker-1:9092"].map(str::to_owned).to_vec();
         let definition = SourceDefinition {
             id: SourceId(1),
@@ -65,7 +66,9 @@ impl World {
     }
 
     fn reader(&self) -> Reader {
-        Reader::new("test", self.definition.clone(), self.writer.clone(), self.log.clone())
+        let reader = Reader::new("test", self.definition.clone(), self.writer.clone(), self.log.clone());
+        reader.store_origins();
+        reader
     }
 
     async fn open(&self) -> Result<Topic, String> {
@@ -74,7 +77,7 @@ impl World {
 
     async fn start_at(&mut self, position: Position) {
         let mut topic = self.open().await.unwrap();
-        self.definition.start = topic.offsets(position).await.unwrap();
+        self.definition.start = topic.start_offsets(position).await.unwrap();
     }
 
     async fn reaches_the_end(&self, reader: &Reader) {
@@ -250,6 +253,9 @@ async fn a_recreated_topic_or_another_cluster_stops_the_reader() {
     world.partition(0, |partition| partition.produce(0, -1, 0..10));
     world.catch_up().await;
     world.partition(0, |partition| *partition = Partition::default());
+    assert!(world.reason_to_stop().await.contains("lost its records from offset 0"));
+    // Older versions have stored no origins.
+    lock(&world.log.0).offsets.values_mut().for_each(|offsets| offsets.retain(|key, _| *key >= 0));
     assert!(world.reason_to_stop().await.contains("ends at offset 0, but was read up to 10"));
 
     world.definition.kafka_cluster = Some("old".to_owned());
@@ -328,4 +334,20 @@ async fn progress_counts_events_and_bad_records() {
     let progress = reader.progress();
     assert_eq!((progress.accepted, progress.rejected), (10, 2));
     assert_eq!(progress.last_rejection.as_deref(), Some("missing_app_id"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_storage_and_expiring_logins_cause_no_error() {
+    let mut world = World::new(1);
+    lock(&world.kafka).login = Some("\0a\0b");
+    lock(&world.kafka).session_lifetime_ms = 5000;
+    lock(&world.kafka).read_ms = 2000;
+    world.definition.brokers.sasl =
+        Some(Sasl { mechanism: SaslMechanism::Plain, username: Secret::new("a"), password: Secret::new("b") });
+    for id in 0..100 {
+        world.partition(0, |partition| partition.produce(0, -1, id..id + 1));
+    }
+    let reader = world.reader();
+    reading(&reader, until(|| reader.progress().accepted == 100 || reader.progress().error.is_some())).await;
+    world.assert_counted(0..100);
 }

@@ -2,13 +2,14 @@
 
 use super::connection::{Connection, Connector};
 use crate::codec::{
-    self, Broker, ErrorCode, FetchPartition, FetchRequest, FetchedPartition, ListOffsetsPartition, ListOffsetsRequest,
-    MetadataRequest, MetadataResponse,
+    self, Broker, DescribeConfigsRequest, EpochEnd, EpochEndRequest, EpochPartition, ErrorCode, FetchPartition,
+    FetchRequest, FetchedPartition, ListOffsetsPartition, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
 use cluster_base::environment::Environment;
 use futures::future::{FutureExt as _, select_ok, try_join_all};
-use hourmark_model::format::{Brokers, TopicOffsets};
+use hourmark_model::format::{Brokers, Origin, TopicOffsets};
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 /// Each partition takes a row in every Hourmark partition, and a few bytes of the metadata.
@@ -41,6 +42,10 @@ pub struct Topic {
 pub(super) struct Client {
     connector: Connector,
     name: String,
+    /// See [`Origin::topic`].
+    pub id: Option<NonZeroU32>,
+    /// The leader epochs when the topic was opened. Requests fail after an election, because the new leader may have other records.
+    pub epochs: BTreeMap<i32, u32>,
 }
 
 /// A broker that leads some partitions of the topic.
@@ -55,11 +60,12 @@ impl Topic {
     pub async fn open(environment: &Environment, brokers: &Brokers, name: &str) -> Result<Topic, String> {
         let connector = Connector::new(environment, brokers).await?;
         let bootstrap = connect_to_any(&connector, &brokers.addresses).await?;
-        let client = Client { connector, name: name.to_owned() };
+        let client = Client { connector, name: name.to_owned(), id: None, epochs: BTreeMap::new() };
         let mut topic = Topic { client, leaders: Vec::new(), leaderless: Vec::new(), bootstrap, cluster_id: None };
         // A broker that requires a login closes the connection at the first other request.
         let hint = if brokers.sasl.is_none() { "; if the broker requires a login, add --sasl" } else { "" };
         let metadata = topic.request_metadata().await.map_err(|error| error + hint)?;
+        topic.client.id = id_of(&metadata);
         topic.update(metadata)?;
         Ok(topic)
     }
@@ -77,6 +83,40 @@ impl Topic {
             requests.push(leader.offsets(&self.client, position));
         }
         Ok(try_join_all(requests).await?.into_iter().flatten().collect())
+    }
+
+    /// Like [`Topic::offsets`], with the topic's ID as their origin.
+    pub async fn start_offsets(&mut self, position: Position) -> Result<TopicOffsets, String> {
+        let mut start = TopicOffsets::new();
+        for (partition, offset) in self.offsets(position).await? {
+            Origin { topic: self.client.id, epoch: None }.set(&mut start, partition, offset);
+        }
+        Ok(start)
+    }
+
+    /// Returns the value of one of the topic's settings.
+    pub(super) async fn config(&mut self, name: &str) -> Result<String, String> {
+        let request = DescribeConfigsRequest { topic: self.client.name.clone(), names: vec![name.to_owned()] };
+        let response = self.bootstrap.call(request).await?;
+        let config = response.configs.into_iter().find(|config| config.name == name);
+        config.map(|config| config.value).ok_or_else(|| response.error.to_string())
+    }
+
+    /// Fails if the topic was recreated since it was opened. A fetch cannot tell, because it has only the topic's name.
+    pub(super) async fn confirm_id(&mut self) -> Result<(), String> {
+        if self.client.id.is_some() && id_of(&self.request_metadata().await?) != self.client.id {
+            return Err(format!("topic {} was deleted", self.client.name));
+        }
+        Ok(())
+    }
+
+    /// Leaves the other partitions out of all further requests.
+    pub(super) fn retain(&mut self, is_needed: impl Fn(i32) -> bool) {
+        self.leaderless.retain(|partition| is_needed(*partition));
+        self.leaders.retain_mut(|leader| {
+            leader.partitions.retain(|partition| is_needed(*partition));
+            !leader.partitions.is_empty()
+        });
     }
 
     /// Fails if a partition has no leader.
@@ -99,6 +139,7 @@ impl Topic {
     }
 
     async fn request_metadata(&mut self) -> Result<MetadataResponse, String> {
+        self.client.connector.renew(&mut self.bootstrap).await?;
         self.bootstrap.call(MetadataRequest { topics: Some(vec![self.client.name.clone()]) }).await
     }
 
@@ -113,6 +154,10 @@ impl Topic {
         if !(1..=PARTITIONS_MAX).contains(&topic.partitions.len()) {
             let count = topic.partitions.len();
             return Err(format!("topic {name} has {count} partitions, but a source supports 1 to {PARTITIONS_MAX}"));
+        }
+        for (index, epoch) in topic.partitions.iter().filter_map(|partition| Some((partition.index, partition.epoch?)))
+        {
+            self.client.epochs.entry(index).or_insert(epoch);
         }
         let addresses: BTreeMap<i32, String> =
             metadata.brokers.iter().map(|broker| (broker.id, address_of(broker))).collect();
@@ -147,7 +192,12 @@ impl Leader {
     ) -> Result<Vec<FetchedPartition>, String> {
         let bytes_max = i32::try_from(bytes_max).unwrap_or(i32::MAX);
         let partitions: Vec<FetchPartition> = std::iter::zip(&self.partitions, offsets)
-            .map(|(index, offset)| FetchPartition { index: *index, offset: offset.cast_signed(), bytes_max })
+            .map(|(index, offset)| FetchPartition {
+                index: *index,
+                leader_epoch: client.epochs.get(index).copied(),
+                offset: offset.cast_signed(),
+                bytes_max,
+            })
             .collect();
         // A broker fills its response in the order of the request, so each partition has to come first in turn.
         self.partitions.rotate_left(1);
@@ -163,6 +213,26 @@ impl Leader {
             return Err(format!("broker {} rejected a fetch: {}", self.address, response.error));
         }
         Ok(response.topics.into_iter().flat_map(|topic| topic.partitions).collect())
+    }
+
+    /// Returns where these epochs of its partitions end. Brokers before Kafka 2.3 return none.
+    pub async fn epoch_ends(&mut self, client: &Client, epochs: Vec<(i32, u32)>) -> Result<Vec<EpochEnd>, String> {
+        let connection = self.connection(client).await?;
+        if epochs.is_empty() || !connection.supports::<EpochEndRequest>() {
+            return Ok(Vec::new());
+        }
+        let partition = |(index, epoch)| EpochPartition {
+            index,
+            leader_epoch: client.epochs.get(&index).copied(),
+            epoch: Some(epoch),
+        };
+        let topics = vec![codec::Topic { name: client.name.clone(), partitions: epochs }.map(partition)];
+        let response = connection.call(EpochEndRequest { topics }).await?;
+        let checked = |end: EpochEnd| match end.error {
+            ErrorCode::NONE => Ok(end),
+            error => Err(format!("cannot check the leader epoch of partition {}: {error}", end.index)),
+        };
+        response.topics.into_iter().flat_map(|topic| topic.partitions).map(checked).collect()
     }
 
     async fn offsets(&mut self, client: &Client, position: Position) -> Result<TopicOffsets, String> {
@@ -186,10 +256,11 @@ impl Leader {
     }
 
     async fn connection(&mut self, client: &Client) -> Result<&mut Connection, String> {
-        let connection = match self.connection.take() {
+        let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => client.connector.connect(&self.address).await?,
         };
+        client.connector.renew(&mut connection).await?;
         Ok(self.connection.insert(connection))
     }
 }
@@ -203,6 +274,10 @@ async fn connect_to_any(connector: &Connector, addresses: &[String]) -> Result<C
         return Err("the source has no brokers".to_owned());
     }
     Ok(select_ok(attempts).await?.0)
+}
+
+fn id_of(metadata: &MetadataResponse) -> Option<NonZeroU32> {
+    NonZeroU32::new(metadata.topics.first()?.id as u32)
 }
 
 fn address_of(Broker { host, port, .. }: &Broker) -> String {

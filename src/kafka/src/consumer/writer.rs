@@ -9,6 +9,7 @@ use cluster_base::environment::{Environment, lock};
 use futures::future::join_all;
 use hourmark_auth::{KnownApps, RequestQuota};
 use hourmark_ingest::{Append, Intake, Lane};
+use hourmark_metrics::RecordMetrics;
 use hourmark_model::domain::{DedupResult, DedupResults, EventTime, TimeLimits};
 use hourmark_model::format::{
     Batch, BatchBuilder, CountedOffsets, ENTRY_BYTES_TARGET, EventsEntry, PARTS_MAX, Part, RESTORING_MESSAGE,
@@ -30,6 +31,7 @@ pub struct Writer {
     pub(super) intake: Intake,
     append: Arc<dyn Append>,
     bad_records: BadRecords,
+    record_metrics: RecordMetrics,
     /// Identifies this process in the entries of sources, which are numbered apart from its other entries.
     edge: OnceLock<u128>,
     sequences: Mutex<BTreeMap<PartitionId, u64>>,
@@ -37,9 +39,23 @@ pub struct Writer {
 
 impl Writer {
     /// Creates the writer. `intake` must append to `append`.
-    pub fn new(environment: &Environment, intake: Intake, append: Arc<dyn Append>, bad_records: BadRecords) -> Writer {
+    pub fn new(
+        environment: &Environment,
+        intake: Intake,
+        append: Arc<dyn Append>,
+        bad_records: BadRecords,
+        record_metrics: RecordMetrics,
+    ) -> Writer {
         let edge = OnceLock::new();
-        Writer { environment: environment.clone(), intake, append, bad_records, edge, sequences: Mutex::default() }
+        Writer {
+            environment: environment.clone(),
+            intake,
+            append,
+            bad_records,
+            record_metrics,
+            edge,
+            sequences: Mutex::default(),
+        }
     }
 
     /// Appends a fence to every partition. The error names the partitions that have not confirmed it.
@@ -96,8 +112,9 @@ impl Writer {
         join_all(appends).await.into_iter().collect()
     }
 
-    /// Counts the bad records of a chunk that was committed.
-    pub(super) fn report(&self, topic: &str, chunk: &Chunk) {
+    /// Counts the records of a chunk that was committed.
+    pub(super) fn report(&self, source: &str, topic: &str, chunk: &Chunk) {
+        self.record_metrics.add(source, &chunk.counts.named());
         let metrics = self.intake.metrics();
         metrics.rejected.inc_by(chunk.rejections.count);
         for ((app, reason), count) in &chunk.rejections.tallies {

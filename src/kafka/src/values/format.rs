@@ -27,9 +27,13 @@ impl Unreadable {
     pub(crate) fn message(self) -> &'static str {
         match self {
             Unreadable::Empty => "the value is empty or null: send a JSON object",
-            Unreadable::Avro => "the value looks like Avro, which is not supported: send JSON",
+            Unreadable::Avro => {
+                "the value looks like Avro, which is not supported: send JSON, with no schema ID or with Confluent's"
+            }
             Unreadable::Protobuf => "the value looks like Protobuf, which is not supported: send JSON",
-            Unreadable::Binary => "the value is binary, such as Avro without a schema ID: send JSON",
+            Unreadable::Binary => {
+                "the value is binary, such as Avro without a schema ID: send JSON, with no schema ID or with Confluent's"
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The field mapping for values: which fields an event is made of, and what stands in for missing ones.
 
 use crate::records::Record;
-use hourmark_model::domain::APP_ID_BYTES_MAX;
+use hourmark_model::domain::{APP_ID_BYTES_MAX, EventTime};
+use hourmark_model::format::RecordCounts;
 use hourmark_readers::{Field, FieldFilter, Layout, Options};
 use memchr::memmem::Finder;
 use serde::de::{Deserializer, MapAccess, Visitor};
@@ -16,6 +17,11 @@ pub struct Mapper {
     /// `None` if all events have the same app.
     app: Option<Name>,
     time: Name,
+    /// The optional fields that the user has named.
+    route: Option<Name>,
+    status: Option<Name>,
+    /// A source leaves out earlier events.
+    pub(crate) since: Option<EventTime>,
 }
 
 /// The name or dotted path of a field.
@@ -29,7 +35,14 @@ struct Name {
 impl Default for Mapper {
     fn default() -> Mapper {
         let app = Some(Name::new(Field::AppId.name()));
-        Mapper { layout: Layout::default(), app, time: Name::new(Field::Timestamp.name()) }
+        Mapper {
+            layout: Layout::default(),
+            app,
+            time: Name::new(Field::Timestamp.name()),
+            route: None,
+            status: None,
+            since: None,
+        }
     }
 }
 
@@ -68,7 +81,8 @@ impl Mapper {
             // The start of the message describes the example, which the user has never seen.
             error.message.split_once(", but ").map_or(error.message.as_str(), |(_, why)| why).to_owned()
         })?;
-        Ok(Mapper { layout: plan.layout, app: app.as_deref().map(Name::new), time: Name::new(date) })
+        let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
+        Ok(Mapper { layout: plan.layout, app, time: Name::new(date), route, status, since: None })
     }
 
     /// Also reads the weight of each event from this field, if one is given.
@@ -80,18 +94,36 @@ impl Mapper {
         &self.layout
     }
 
+    /// Counts the named fields that an object lacks, and returns whether it has the app and the time.
+    pub(super) fn check_fields(&self, object: &[u8], counts: &mut RecordCounts) -> [bool; 2] {
+        let [b'{', inside @ .., b'}'] = object else { return [true; 2] };
+        let names = [self.app.as_ref(), Some(&self.time), self.route.as_ref(), self.status.as_ref()];
+        let [has_app, has_time, has_route, has_status] = match memchr::memchr2(b'{', b'\\', inside) {
+            None => names.map(|name| name.is_some_and(|name| name.is_in_flat(object))),
+            Some(_) => has_paths(object, names.map(|name| Some(name?.path.as_str()))),
+        };
+        counts.no_route_field += u64::from(self.route.is_some() && !has_route);
+        counts.no_status_field += u64::from(self.status.is_some() && !has_status);
+        [has_app, has_time]
+    }
+
     /// Adds the record's key and timestamp to the object in `lines[start..]`, if that lacks the app or the time.
-    pub(super) fn add_missing_fields(&self, lines: &mut Vec<u8>, start: usize, record: &Record<'_>) {
-        let object = &lines[start..];
-        let [b'{', inside @ .., b'}'] = object else { return };
-        let is_flat = memchr::memchr2(b'{', b'\\', inside).is_none();
-        let is_missing = |name: &Name| !if is_flat { name.is_in_flat(object) } else { has_path(object, &name.path) };
-        let app = self.app.as_ref().zip(record.key).filter(|(name, _)| is_missing(name));
+    pub(super) fn add_missing_fields(
+        &self,
+        lines: &mut Vec<u8>,
+        start: usize,
+        record: &Record<'_>,
+        counts: &mut RecordCounts,
+    ) {
+        let [has_app, has_time] = self.check_fields(&lines[start..], counts);
+        let app = self.app.as_ref().zip(record.key).filter(|_| !has_app);
         // A key that cannot be an app is left out, so the record is rejected for its missing app.
         let app = app.and_then(|(name, key)| {
             Some((name, std::str::from_utf8(key).ok().filter(|key| key.len() <= APP_ID_BYTES_MAX)?))
         });
-        let needs_time = record.timestamp_ms >= 0 && is_missing(&self.time);
+        let needs_time = record.timestamp_ms >= 0 && !has_time;
+        counts.key_as_app += u64::from(app.is_some());
+        counts.record_time += u64::from(needs_time);
         if let Some((name, key)) = app {
             name.add_to(lines, key);
         }
@@ -106,7 +138,7 @@ impl Name {
         Name { path: path.to_owned(), quoted: Finder::new(Value::from(path).to_string().as_bytes()).into_owned() }
     }
 
-    /// Like [`has_path`] for an object without inner objects and escapes, without parsing it.
+    /// Like [`has_paths`] for an object without inner objects and escapes, without parsing it.
     fn is_in_flat(&self, object: &[u8]) -> bool {
         let is_name = |at: usize| object[at + self.quoted.needle().len()..].trim_ascii_start().starts_with(b":");
         self.quoted.find_iter(object).any(is_name)
@@ -125,22 +157,22 @@ impl Name {
     }
 }
 
-/// Returns whether an object has a field at this path. Invalid JSON counts as having it, so that it is reported as it was sent.
-fn has_path(object: &[u8], path: &str) -> bool {
-    serde_json::Deserializer::from_slice(object).deserialize_map(HasPath(path)).unwrap_or(true)
+/// Returns whether an object has a field at each path. Invalid JSON counts as having all, so that it is reported as it was sent.
+fn has_paths<const N: usize>(object: &[u8], paths: [Option<&str>; N]) -> [bool; N] {
+    serde_json::Deserializer::from_slice(object).deserialize_map(HasPaths(paths)).unwrap_or([true; N])
 }
 
-struct HasPath<'p>(&'p str);
+struct HasPaths<'p, const N: usize>([Option<&'p str>; N]);
 
-impl<'a> Visitor<'a> for HasPath<'_> {
-    type Value = bool;
+impl<'a, const N: usize> Visitor<'a> for HasPaths<'_, N> {
+    type Value = [bool; N];
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<bool, A::Error> {
-        let mut is_found = false;
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<[bool; N], A::Error> {
+        let mut found = [false; N];
         while let Some((name, value)) = object.next_entry::<&'a RawValue, &'a RawValue>()? {
             let unescaped: String;
             let mut name = name.get().trim_matches('"');
@@ -148,11 +180,11 @@ impl<'a> Visitor<'a> for HasPath<'_> {
                 unescaped = serde_json::from_str(&format!("\"{name}\"")).unwrap_or_default();
                 name = &unescaped;
             }
-            is_found |= self.0.strip_prefix(name).is_some_and(|rest| match rest.strip_prefix('.') {
-                Some(inner) => value.get().starts_with('{') && has_path(value.get().as_bytes(), inner),
-                None => rest.is_empty(),
-            });
+            let rests = self.0.map(|path| path?.strip_prefix(name));
+            let inner = rests.map(|rest| rest?.strip_prefix('.').filter(|_| value.get().starts_with('{')));
+            let has_inner = if inner == [None; N] { [false; N] } else { has_paths(value.get().as_bytes(), inner) };
+            found = std::array::from_fn(|at| found[at] || has_inner[at] || rests[at] == Some(""));
         }
-        Ok(is_found)
+        Ok(found)
     }
 }

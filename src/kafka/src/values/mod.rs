@@ -14,7 +14,9 @@ pub use mapper::Mapper;
 use crate::records::Record;
 use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{BodyHash, Error, Source};
-use hourmark_readers::Sink;
+use hourmark_model::domain::Event;
+use hourmark_model::format::RecordCounts;
+use hourmark_readers::{Rejections, Sink};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -34,6 +36,7 @@ pub struct Values {
     /// Covers keys and values, but no timestamps: some clients set them again for a retry.
     hash: u64,
     unreadable: BTreeMap<Unreadable, Skipped>,
+    counts: RecordCounts,
 }
 
 /// The records that were skipped for one reason.
@@ -47,7 +50,15 @@ pub(crate) struct Skipped {
 impl Values {
     /// Creates an empty list.
     pub fn new(mapper: Arc<Mapper>) -> Values {
-        Values { mapper, lines: Vec::new(), line_count: 0, starts: Vec::new(), hash: 0, unreadable: BTreeMap::new() }
+        Values {
+            mapper,
+            lines: Vec::new(),
+            line_count: 0,
+            starts: Vec::new(),
+            hash: 0,
+            unreadable: BTreeMap::new(),
+            counts: RecordCounts::default(),
+        }
     }
 
     /// Adds a record. [`Source::bytes`] grows by at most the size of the value and of two added fields.
@@ -66,6 +77,17 @@ impl Values {
     /// Gives `sink` the event or the rejection of each line.
     pub fn read_into(&self, sink: &mut Sink<'_>) {
         self.mapper.layout().read(&self.lines, sink);
+    }
+
+    /// Calls `each` with every event and the name of its route.
+    pub(crate) fn for_each_event(&self, each: impl FnMut(&Event<'_>, &str)) {
+        self.mapper.layout().for_each_named(&self.lines, each);
+    }
+
+    /// Counts the records. `rejections` are those of a sink that has read only these values.
+    pub(crate) fn counts(&self, rejections: &Rejections) -> RecordCounts {
+        let unreadable: u64 = self.unreadable.values().map(|skipped| skipped.count).sum();
+        RecordCounts { read: self.line_count + unreadable, discarded: rejections.count + unreadable, ..self.counts }
     }
 
     /// Returns the records that have no lines, because their values are not text.
@@ -87,14 +109,17 @@ impl Values {
         let start = self.lines.len();
         self.lines.extend_from_slice(text);
         match memchr::memchr(b'\n', text) {
-            None => self.mapper.add_missing_fields(&mut self.lines, start, record),
+            None => self.mapper.add_missing_fields(&mut self.lines, start, record, &mut self.counts),
             Some(end) if text[..end].trim_ascii_end().ends_with(b"}") && is_object(&text[end..]) => {
                 self.line_count += memchr::memchr_iter(b'\n', text).count() as u64;
+                for line in text.split(|byte| *byte == b'\n') {
+                    self.mapper.check_fields(line.trim_ascii(), &mut self.counts);
+                }
             }
             // One object that is formatted for people.
             Some(_) => {
                 memchr::memchr_iter(b'\n', text).for_each(|at| self.lines[start + at] = b' ');
-                self.mapper.add_missing_fields(&mut self.lines, start, record);
+                self.mapper.add_missing_fields(&mut self.lines, start, record, &mut self.counts);
             }
         }
         self.lines.push(b'\n');

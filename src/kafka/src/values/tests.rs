@@ -97,3 +97,26 @@ fn a_line_leads_back_to_its_record() {
     let lines = [2, 3, 4].map(|number| values.line(number));
     assert_eq!(lines, [Some((10, &b"{}"[..])), Some((12, &b"last"[..])), None]);
 }
+
+#[test]
+fn fallbacks_and_missing_named_fields_are_counted() {
+    let mut options = Options::default();
+    options.route = Some("http.path".to_owned());
+    options.status = Some("code".to_owned());
+    let mapper = Arc::new(Mapper::new(&options).unwrap());
+    for (value, expected) in [
+        (r#"{"app_id":"a","timestamp":1,"http":{"path":"/"},"code":200}"#, [0, 0, 0, 0]),
+        (r#"{"timestamp":1,"http.path":"/","note":"code"}"#, [1, 0, 0, 1]),
+        (r#"{"app_id":"a","path":"/","http":{"code":200}}"#, [0, 1, 1, 1]),
+        ("{\"code\":200}\n{}", [0, 0, 2, 1]),
+    ] {
+        let mut values = Values::new(mapper.clone());
+        values.push(&Record { offset: 0, timestamp_ms: 1, key: Some(b"key"), value: Some(value.as_bytes()) });
+        let counts = values.counts(&Rejections::default());
+        assert_eq!(
+            [counts.key_as_app, counts.record_time, counts.no_route_field, counts.no_status_field],
+            expected,
+            "{value}"
+        );
+    }
+}

@@ -15,7 +15,8 @@
 
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
-use super::source::{CountedOffsets, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
+use super::source::{SourceDefinitions, SourceId, SourceMode};
+use super::source_origin::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
 use bytes::Bytes;
 use cluster_base::{Offset, PartitionId, Secret};
@@ -172,6 +173,13 @@ impl Period {
         Period::Hours(Hour(hour.0 - hour.0 % PERIOD_HOURS))
     }
 
+    /// Returns the hours that it covers. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn hours(self) -> std::ops::Range<Hour> {
+        let (first, count) = if let Period::Minutes(hour) = self { (hour.0, 1) } else { self.windows() };
+        Hour(first)..Hour(first.saturating_add(count))
+    }
+
     /// Returns the number of its first window, and how many windows it has.
     fn windows(self) -> (u32, u32) {
         match self {
@@ -263,21 +271,10 @@ impl SourceDefinitions {
     ///
     /// `heads`: those of all partitions of the backup.
     pub fn restored(mut self, heads: &[PartitionHead]) -> SourceDefinitions {
-        let partitions = u16::try_from(heads.len()).unwrap_or(u16::MAX);
         for source in self.0.values_mut() {
-            let stored: Vec<TopicOffsets> =
-                heads.iter().map(|head| head.sources.get(&source.id).cloned().unwrap_or_default()).collect();
-            source.start = source.next_offsets(&stored);
-            let copies = std::iter::zip(heads, stored).map(|(head, offsets)| CountedOffsets {
-                partition: head.partition.0,
-                partitions,
-                offsets,
-            });
-            source.counted.extend(copies);
-            for counted in &mut source.counted {
-                counted.offsets.retain(|number, offset| *offset > source.start.get(number).copied().unwrap_or(0));
-            }
-            source.counted.retain(|counted| !counted.offsets.is_empty());
+            let id = source.id;
+            let stored = |head: &PartitionHead| (head.partition, head.sources.get(&id).cloned().unwrap_or_default());
+            source.continue_at(heads.iter().map(stored).collect());
             source.mode = SourceMode::Paused;
         }
         self
@@ -290,7 +287,7 @@ mod tests {
     use crate::domain::EventTime;
     use crate::format::rollup::tests::{rollup_of, with_outcomes};
     use crate::format::source::tests::definitions;
-    use crate::format::{RestoreAction, RestoreId, RestoreStep, golden};
+    use crate::format::{CountedOffsets, RestoreAction, RestoreId, RestoreStep, golden};
 
     fn encode(period: Period, route: &str, rollups: &[(Hour, StoredRollup)]) -> Vec<RollupsRecord> {
         RollupsRecord::encode_all(period, &AppId::new("shop").unwrap(), Route::new(route).as_ref(), rollups)

@@ -15,12 +15,14 @@ mod entry;
 pub mod golden;
 mod level;
 mod reads;
+mod record_counts;
 mod restore;
 mod rollup;
 mod scan;
 mod series;
 mod source;
 mod source_fence;
+mod source_origin;
 mod stored_at;
 mod token;
 
@@ -48,6 +50,7 @@ pub use reads::{
     AppHours, AppSelection, FilledHours, HourSelection, OpenSelection, OpenTable, OpenWindows, StoredApps, StoredHours,
     StoredSummary,
 };
+pub use record_counts::RecordCounts;
 pub use restore::{
     RESTORING_MESSAGE, RESTORING_RESPONSE, RestoreAction, RestoreId, RestorePhase, RestoreStep, STEP_BYTES_MAX,
 };
@@ -59,8 +62,9 @@ pub use series::{
 };
 pub use source::{
     Brokers, CountedOffsets, Sasl, SaslMechanism, SourceDefinition, SourceDefinitions, SourceId, SourceMode,
-    SourceRange, TopicOffsets,
+    SourceRange,
 };
 pub use source_fence::SourceFence;
+pub use source_origin::{Origin, TopicOffsets};
 pub use stored_at::StoredAt;
 pub use token::{Token, TokenError};

@@ -9,11 +9,13 @@
 //! | sequence | the first offset |
 //! | body hash | the offset after the last one |
 //! | earliest time | a revision of the definitions in which the source is active, see [`SourceFence`](super::SourceFence) |
+//! | latest time | the [`Origin`] of the last record |
 
 use super::codec::{self, Error};
+use super::source_origin::{Origin, TopicOffsets};
 use crate::domain::{Identity, ProducerId, SLOTS, SOURCE_PREFIX, Sequence, TimeLimits};
 use bytes::Bytes;
-use cluster_base::Secret;
+use cluster_base::{PartitionId, Secret};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -30,9 +32,6 @@ type DefinitionV1 =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceId(pub u64);
 
-/// An offset for each partition of a topic.
-pub type TopicOffsets = BTreeMap<i32, u64>;
-
 /// All sources of a cluster, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceDefinitions(pub BTreeMap<String, SourceDefinition>);
@@ -48,7 +47,8 @@ pub struct SourceDefinition {
     pub kafka_cluster: Option<String>,
     /// The topic.
     pub topic: String,
-    /// The field mapping, by the parameter names of `POST /v1/events`. It never changes, because it selects each record's partition.
+    /// The field mapping, by the parameter names of `POST /v1/events`. It selects each record's partition, so it changes only
+    /// while all partitions have the same offsets.
     pub fields: BTreeMap<String, String>,
     /// The patterns of the routes that are left out.
     pub exclude: Vec<String>,
@@ -162,13 +162,33 @@ impl SourceDefinition {
     /// Returns the offsets from which the source continues. `stored`: the offsets that each Hourmark partition has stored.
     pub fn next_offsets(&self, stored: &[TopicOffsets]) -> TopicOffsets {
         let mut next = self.start.clone();
-        // A topic partition that any Hourmark partition lacks keeps its start.
-        for topic_partition in stored.iter().take(1).flat_map(TopicOffsets::keys) {
-            let lowest = stored.iter().map(|offsets| offsets.get(topic_partition).copied().unwrap_or(0)).min();
-            let offset = next.entry(*topic_partition).or_default();
-            *offset = lowest.unwrap_or(0).max(*offset);
+        for partition in stored.iter().take(1).flat_map(TopicOffsets::keys).filter(|key| **key >= 0) {
+            let start = *next.entry(*partition).or_default();
+            // A topic partition that any Hourmark partition lacks keeps its start.
+            let lowest = stored.iter().min_by_key(|offsets| offsets.get(partition));
+            if let Some(lowest) = lowest.filter(|lowest| lowest.get(partition) > Some(&start)) {
+                Origin::of(lowest, *partition).set(&mut next, *partition, lowest[partition]);
+            }
         }
         next
+    }
+
+    /// Takes over the offsets of all Hourmark partitions, so that it continues there without them. Not part of the stable interface.
+    #[doc(hidden)]
+    pub fn continue_at(&mut self, stored: BTreeMap<PartitionId, TopicOffsets>) {
+        let partitions = u16::try_from(stored.len()).unwrap_or(u16::MAX);
+        self.start = self.next_offsets(&Vec::from_iter(stored.values().cloned()));
+        self.counted.extend(stored.into_iter().map(|(id, offsets)| CountedOffsets {
+            partition: id.0,
+            partitions,
+            offsets,
+        }));
+        for counted in &mut self.counted {
+            let all = counted.offsets.clone();
+            let is_ahead = |partition: i32| all.get(&partition) > self.start.get(&partition).or(Some(&0));
+            counted.offsets.retain(|key, _| is_ahead(Origin::partition_of(*key)));
+        }
+        self.counted.retain(|counted| !counted.offsets.is_empty());
     }
 
     fn into_v1(self) -> DefinitionV1 {

@@ -1,5 +1,7 @@
 //! Implements the routes for sources.
 
+mod corrections;
+
 use super::definitions::Definitions;
 use super::messages;
 use async_trait::async_trait;
@@ -8,10 +10,10 @@ use futures::future::join_all;
 use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
-use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
+use hourmark_kafka::consumer::{self, DIVERGED, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::{
-    Brokers, LEVEL_FENCES, LEVEL_KAFKA, Sasl, SourceDefinition, SourceDefinitions, SourceFence, SourceId, SourceMode,
-    TopicOffsets,
+    Brokers, LEVEL_FENCES, LEVEL_KAFKA, Origin, Sasl, SourceDefinition, SourceDefinitions, SourceFence, SourceId,
+    SourceMode, TopicOffsets,
 };
 use hourmark_server::admin::{SourceAction, SourceError, SourceManager};
 use std::sync::Arc;
@@ -46,20 +48,17 @@ impl SourceManager for Manager {
     }
 
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError> {
-        let not_found = || SourceError::NotFound(name.to_owned());
-        if !self.definitions.get().1.0.contains_key(name) && self.definitions.cluster.feature_level() >= LEVEL_KAFKA {
-            // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
-            self.definitions.change(|_| Ok(())).await?;
+        let known = self.known(name).await?;
+        if !matches!(action, SourceAction::Pause | SourceAction::Remove) {
+            check_not_diverged(name, &known)?;
         }
-        let (_, SourceDefinitions(mut known)) = self.definitions.get();
-        let known = known.remove(name).ok_or_else(not_found)?;
         let earliest = match action {
             SourceAction::ResumeSkippingMissing => self.offsets_of(&known, Position::Earliest).await?,
             SourceAction::ResumeAt { partition, offset } => {
                 checked_start(&self.offsets_of(&known, Position::End).await?, partition, offset)?
             }
             SourceAction::Resume => TopicOffsets::new(),
-            SourceAction::Pause => return self.pause(name, known.id).await,
+            SourceAction::Pause => return self.pause(name, known.id).await.map(drop),
             SourceAction::Remove => return self.remove(name, known.id).await,
         };
         self.definitions.change(|sources| find(sources, name, known.id).map(|source| resume(source, &earliest))).await
@@ -67,18 +66,31 @@ impl SourceManager for Manager {
 }
 
 impl Manager {
-    /// Pauses a source, and returns when no partition accepts its ranges any more.
-    async fn pause(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
-        let paused =
-            self.definitions.revise(|sources| find(sources, name, id).map(|source| source.mode = SourceMode::Paused));
-        let (revision, ()) = paused.await?;
+    async fn known(&self, name: &str) -> Result<SourceDefinition, SourceError> {
+        if !self.definitions.get().1.0.contains_key(name) && self.definitions.cluster.feature_level() >= LEVEL_KAFKA {
+            // Another node may just have added it. Even an empty change succeeds only once this node has the newest definitions.
+            self.definitions.change(|_| Ok(())).await?;
+        }
+        let (_, SourceDefinitions(mut known)) = self.definitions.get();
+        known.remove(name).ok_or_else(|| SourceError::NotFound(name.to_owned()))
+    }
+
+    /// Pauses a source, and waits until no partition accepts its ranges any more. Returns the revision and the definition.
+    async fn pause(&self, name: &str, id: SourceId) -> Result<(u64, SourceDefinition), SourceError> {
+        let paused = self.definitions.revise(|sources| {
+            let source = find(sources, name, id)?;
+            source.mode = SourceMode::Paused;
+            Ok(source.clone())
+        });
+        let (revision, source) = paused.await?;
         if self.definitions.cluster.feature_level() < LEVEL_FENCES {
             tracing::warn!(source = name, "records in flight may still count, because some nodes are not upgraded yet");
-            return Ok(());
+            return Ok((revision, source));
         }
         self.writer.fence(SourceFence { source: id, revision }).await.map_err(|pending| {
             SourceError::Unavailable(format!("source {name} may still write until you repeat the command: {pending}"))
-        })
+        })?;
+        Ok((revision, source))
     }
 
     /// The definition goes last, so that a command that fails can be repeated.
@@ -96,14 +108,23 @@ impl Manager {
 
     /// Checks a request against the brokers, and returns the definition of a new source.
     async fn define(&self, request: SourceRequest) -> Result<SourceDefinition, SourceError> {
-        let SourceRequest { brokers: addresses, topic, from, tls, ca, sasl, fields, exclude } = request;
+        let (brokers, position) = (brokers_of(&request), position_of(&request));
+        let SourceRequest { topic, fields, exclude, .. } = request;
         consumer::mapper(&fields, &exclude).map_err(SourceError::InvalidFields)?;
-        if self.definitions.cluster.feature_level() < LEVEL_KAFKA {
+        let level = self.definitions.cluster.feature_level();
+        if level < if fields.contains_key("since") { LEVEL_FENCES } else { LEVEL_KAFKA } {
             return Err(SourceError::FeatureLevel);
         }
-        let brokers = Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) };
-        let position = if from == SourceStart::Latest { Position::Stable } else { Position::Earliest };
-        let (kafka_cluster, start) = self.look_up(&brokers, &topic, position).await?;
+        let (kafka_cluster, start) = look_up(async {
+            let mut topic = Topic::open(&self.definitions.environment, &brokers, &topic).await?;
+            let start = if level < LEVEL_FENCES {
+                topic.offsets(position).await?
+            } else {
+                topic.start_offsets(position).await?
+            };
+            Ok((topic.cluster_id().map(str::to_owned), start))
+        })
+        .await?;
         let id = SourceId(self.definitions.environment.entropy.next_u64());
         Ok(SourceDefinition {
             id,
@@ -118,30 +139,17 @@ impl Manager {
         })
     }
 
-    /// Returns the ID of the Kafka cluster, and the offsets of a position in the topic.
-    async fn look_up(
-        &self,
-        brokers: &Brokers,
-        topic: &str,
-        position: Position,
-    ) -> Result<(Option<String>, TopicOffsets), SourceError> {
-        let lookup = async {
-            let mut topic = Topic::open(&self.definitions.environment, brokers, topic).await?;
-            let offsets = topic.offsets(position).await?;
-            Ok::<_, String>((topic.cluster_id().map(str::to_owned), offsets))
-        };
-        let found = timeout(LOOKUP_TIMEOUT, lookup).await;
-        found.unwrap_or_else(|_| Err("the brokers did not respond in time".to_owned())).map_err(SourceError::Kafka)
+    /// Opens the topic of a source, unless its brokers now belong to another cluster.
+    async fn open(&self, source: &SourceDefinition) -> Result<Topic, String> {
+        let topic = Topic::open(&self.definitions.environment, &source.brokers, &source.topic).await?;
+        if topic.cluster_id() != source.kafka_cluster.as_deref() {
+            return Err(format!("the brokers belong to another Kafka cluster now; to read it, {HOW_TO_REPLACE}"));
+        }
+        Ok(topic)
     }
 
-    /// Returns the offsets of a position in the topic of a source, unless its brokers now belong to another cluster.
     async fn offsets_of(&self, source: &SourceDefinition, position: Position) -> Result<TopicOffsets, SourceError> {
-        let (kafka_cluster, offsets) = self.look_up(&source.brokers, &source.topic, position).await?;
-        if kafka_cluster != source.kafka_cluster {
-            let why = format!("the brokers belong to another Kafka cluster now; to read it, {HOW_TO_REPLACE}");
-            return Err(SourceError::Kafka(why));
-        }
-        Ok(offsets)
+        look_up(async { self.open(source).await?.offsets(position).await }).await
     }
 
     async fn describe(&self, name: String, source: SourceDefinition) -> SourceResponse {
@@ -166,8 +174,11 @@ impl Manager {
             offset: read.offset,
             end_offset: read.end,
         });
-        let idle =
-            next_offsets.into_iter().map(|(partition, offset)| SourcePartition { partition, offset, end_offset: None });
+        let idle = next_offsets.range(0..).map(|(&partition, &offset)| SourcePartition {
+            partition,
+            offset,
+            end_offset: None,
+        });
         SourceResponse {
             status: SourceStatus {
                 name,
@@ -199,6 +210,31 @@ fn find<'a>(
     sources.0.get_mut(name).filter(|source| source.id == id).ok_or_else(|| SourceError::NotFound(name.to_owned()))
 }
 
+/// Limits the time of requests to the brokers.
+async fn look_up<T>(requests: impl Future<Output = Result<T, String>>) -> Result<T, SourceError> {
+    let found = timeout(LOOKUP_TIMEOUT, requests).await;
+    found.unwrap_or_else(|_| Err("the brokers did not respond in time".to_owned())).map_err(SourceError::Kafka)
+}
+
+/// The reader would stop again, or skip records if it has stored no origins.
+fn check_not_diverged(name: &str, source: &SourceDefinition) -> Result<(), SourceError> {
+    match &source.mode {
+        SourceMode::Stopped(reason) if reason.starts_with(DIVERGED) => {
+            Err(SourceError::Kafka(format!("source {name} stays stopped, because {reason}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn brokers_of(request: &SourceRequest) -> Brokers {
+    let SourceRequest { brokers: addresses, tls, ca, sasl, .. } = request.clone();
+    Brokers { addresses, tls: tls || ca.is_some(), ca, sasl: sasl.map(login) }
+}
+
+fn position_of(request: &SourceRequest) -> Position {
+    if request.from == SourceStart::Latest { Position::Stable } else { Position::Earliest }
+}
+
 fn login(SaslRequest { mechanism, username, password }: SaslRequest) -> Sasl {
     Sasl { mechanism, username: Secret::new(username), password: Secret::new(password) }
 }
@@ -223,8 +259,8 @@ fn add_unless(
         }
         if !has_same_events(existing, new) {
             return Err(SourceError::Exists(format!(
-                "source {name} already exists with another Kafka cluster or field mapping; to change them, \
-                 {HOW_TO_REPLACE}"
+                "source {name} already exists with another Kafka cluster or field mapping; to change the mapping at \
+                 the current offsets, add --change-fields; otherwise, {HOW_TO_REPLACE}"
             )));
         }
         existing.brokers = new.brokers.clone();
@@ -233,7 +269,7 @@ fn add_unless(
     if let Some((other, _)) = sources.0.iter().find(|(_, other)| conflicts(other, new)) {
         let why = format!(
             "source {other} already reads this topic, so its records would count twice; to change the field \
-             mapping of {other}, {HOW_TO_REPLACE}"
+             mapping, run `hourmark source add {other}` with --change-fields"
         );
         return Err(SourceError::Exists(why));
     }
@@ -266,8 +302,9 @@ fn checked_start(ends: &TopicOffsets, partition: i32, offset: u64) -> Result<Top
 fn resume(source: &mut SourceDefinition, earliest: &TopicOffsets) {
     source.mode = SourceMode::Active;
     for (partition, offset) in earliest {
-        let start = source.start.entry(*partition).or_default();
-        *start = (*start).max(*offset);
+        if source.start.get(partition) < Some(offset) {
+            Origin { epoch: None, ..Origin::of(&source.start, *partition) }.set(&mut source.start, *partition, *offset);
+        }
     }
 }
 

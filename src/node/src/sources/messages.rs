@@ -8,7 +8,7 @@ use cluster::{Cluster, NodeId, PartitionId, Target};
 use futures::future::try_join_all;
 use hourmark_kafka::consumer::{Progress, StoredOffsets};
 use hourmark_model::format::codec::{self, Reader};
-use hourmark_model::format::{SourceId, TopicOffsets};
+use hourmark_model::format::{RecordCounts, SourceId, TopicOffsets};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub enum Request {
     Offsets(SourceId),
     /// For the node's ID and the [`Progress`] of its reader.
     Progress(SourceId),
+    /// For the [`RecordCounts`] of its reader. Nodes before feature level 8 respond with no bytes.
+    Counts(SourceId),
 }
 
 /// Whether another node's request is a [`Request`].
@@ -47,9 +49,18 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 /// Returns where the reader of a source runs and how far it is; `None` if the leader of `home` does not report one soon.
 pub async fn progress(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<(NodeId, Progress)> {
-    let request = encode(&Request::Progress(source));
+    ask_reader(cluster, home, Request::Progress(source)).await
+}
+
+/// Like [`progress`] for the reader's counts.
+pub async fn counts(cluster: &Cluster, home: PartitionId, source: SourceId) -> Option<RecordCounts> {
+    ask_reader(cluster, home, Request::Counts(source)).await
+}
+
+async fn ask_reader<T: DeserializeOwned>(cluster: &Cluster, home: PartitionId, request: Request) -> Option<T> {
+    let request = encode(&request);
     let response = cluster.call(home, Target::Leader, request, Instant::now() + PROGRESS_TIMEOUT).await.ok()?;
-    decode::<Option<(NodeId, Progress)>>(&response).flatten()
+    decode::<Option<T>>(&response).flatten()
 }
 
 /// Returns the stored offsets of a source in each partition; `None` if a leader does not report them soon.

@@ -15,7 +15,7 @@ use cluster::environment::Environment;
 use definitions::Definitions;
 use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::GaugeCollector;
-use hourmark_server::admin::source_endpoints;
+use hourmark_server::admin::{correction_endpoints, source_endpoints};
 use hourmark_server::http::Endpoints;
 use hourmark_store::Store;
 use manager::Manager;
@@ -28,9 +28,10 @@ pub fn start(
     store: &Store,
     writer: Writer,
     gauges: &GaugeCollector,
-) -> (Arc<Supervisor>, Endpoints) {
+) -> (Arc<Supervisor>, [Endpoints; 2]) {
     let definitions = Definitions { cluster: cluster.clone(), environment: environment.clone() };
     let writer = Arc::new(writer);
     let supervisor = Supervisor::start(definitions.clone(), store.clone(), writer.clone(), gauges.clone());
-    (supervisor, source_endpoints(Arc::new(Manager { definitions, writer })))
+    let manager = Arc::new(Manager { definitions, writer });
+    (supervisor, [source_endpoints(manager.clone()), correction_endpoints(manager)])
 }

@@ -9,7 +9,7 @@ use cluster::PartitionId;
 use cluster::environment::lock;
 use hourmark_kafka::consumer::{Reader, Writer};
 use hourmark_metrics::{GaugeCollector, SourceGauges};
-use hourmark_model::format::{SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
+use hourmark_model::format::{LEVEL_FENCES, SourceDefinition, SourceDefinitions, SourceId, SourceMode, TopicOffsets};
 use hourmark_store::Store;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -63,6 +63,9 @@ impl Supervisor {
                 let progress = lock(&self.running).get(&source).map(|running| running.reader.progress());
                 messages::encode(&progress.map(|progress| (self.definitions.cluster.node_id(), progress)))
             }
+            Some(Request::Counts(source)) => {
+                messages::encode(&lock(&self.running).get(&source).map(|running| running.reader.counts()))
+            }
             None => Bytes::new(),
         }
     }
@@ -93,6 +96,9 @@ impl Supervisor {
                 let reader = &running.entry(source.id).or_insert_with(|| self.spawn(&name, source)).reader;
                 // The source may have been paused and resumed since the last poll.
                 reader.confirm(revision);
+                if self.definitions.cluster.feature_level() >= LEVEL_FENCES {
+                    reader.store_origins();
+                }
                 let progress = reader.progress();
                 gauge.is_running = progress.is_running;
                 gauge.lag_records = progress.lag();

@@ -37,7 +37,14 @@ impl Requirement {
             (&Method::GET | &Method::HEAD, "/" | "/readyz" | "/openapi.json") => Requirement::AnyKey,
             (
                 &Method::GET | &Method::HEAD,
-                "/metrics" | "/v1/cluster" | "/v1/cluster/sources" | "/v1/digest" | "/v1/settings" | "/v1/templates",
+                "/metrics"
+                | "/v1/cluster"
+                | "/v1/cluster/sources"
+                | "/v1/cluster/source-records"
+                | "/v1/cluster/producer-records"
+                | "/v1/digest"
+                | "/v1/settings"
+                | "/v1/templates",
             ) => Requirement::ForAllApps(Right::Read),
             (&Method::DELETE, _) if is_below("/v1/apps") => Requirement::ForItsApps(Right::Admin),
             (&Method::POST, "/v1/erase") => Requirement::ForItsApps(Right::Admin),

@@ -13,10 +13,11 @@ mod source;
 mod sources;
 
 pub use eraser::{CommandError, Eraser, MinuteChange, Outcome};
+pub use routes::corrections::correction_endpoints;
 pub use routes::endpoints;
 pub use routes::erase::erase_endpoints;
 pub use routes::sources::source_endpoints;
 pub use routes::starting::Starting;
 pub use routes::templates::{TemplateStore, template_endpoints};
 pub use source::{Progress, Source};
-pub use sources::{SourceAction, SourceError, SourceManager};
+pub use sources::{SourceAction, SourceCorrector, SourceError, SourceManager};

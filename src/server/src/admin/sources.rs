@@ -1,7 +1,7 @@
 //! What the routes for sources need from the rest of the node.
 
 use async_trait::async_trait;
-use hourmark_api::{SourceChange, SourceRequest, SourceResponse};
+use hourmark_api::{SourceChange, SourcePreview, SourceRecords, SourceRequest, SourceResponse};
 
 /// Manages the sources, which read Kafka topics. `src/node` implements it.
 #[async_trait]
@@ -19,6 +19,22 @@ pub trait SourceManager: Send + Sync + 'static {
 
     /// Changes a source that exists.
     async fn change(&self, name: &str, action: SourceAction) -> Result<(), SourceError>;
+}
+
+/// Finds and corrects mistakes in what sources read. It is separate from [`SourceManager`], which is part of the stable interface.
+#[async_trait]
+pub trait SourceCorrector: Send + Sync + 'static {
+    /// Reads a sample of a topic as this source would.
+    async fn preview(&self, request: SourceRequest) -> Result<SourcePreview, SourceError>;
+
+    /// Counts the records of the running sources.
+    async fn records(&self) -> SourceRecords;
+
+    /// Continues a source at its offsets, with the brokers and the field mapping of the request.
+    async fn change_fields(&self, name: &str, request: SourceRequest) -> Result<(), SourceError>;
+
+    /// Continues a source at the first records that it has not read, although Kafka has reused its offsets.
+    async fn accept_loss(&self, name: &str) -> Result<(), SourceError>;
 }
 
 /// A change to a source.
@@ -57,7 +73,9 @@ pub enum SourceError {
     #[error("the cluster has reached its limit of {0} sources: remove unused sources")]
     TooMany(usize),
     /// Some nodes would not understand it.
-    #[error("sources require feature level 6: run `hourmark status` to find the nodes that need an upgrade")]
+    #[error(
+        "sources require feature level 6, and their corrections level 8: run `hourmark status` to find the nodes that need an upgrade"
+    )]
     FeatureLevel,
     /// The brokers cannot be reached, reject the login, or do not have the topic.
     #[error("{0}")]

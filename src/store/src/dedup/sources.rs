@@ -2,12 +2,13 @@
 //!
 //! An offset is the floor of an empty window in the table of producers, so it is stored, snapshotted and digested like any other window.
 //! It is never forgotten, and a full table does not reject it: only an admin can add sources. A source's [fence](SourceFence) is one more
-//! such window. Backups leave it out, because another cluster counts its own revisions.
+//! such window. Backups leave it out, because another cluster counts its own revisions. So is the [`Origin`] of each offset,
+//! which backups keep.
 
 use super::sequence_windows::{SequenceWindows, Slot};
 use cluster_base::planted;
 use hourmark_model::domain::{DedupResult, Identity};
-use hourmark_model::format::{SourceFence, SourceId, TopicOffsets};
+use hourmark_model::format::{Origin, SourceFence, SourceId, TopicOffsets};
 use std::ops::{Bound, Range};
 
 /// As the hour in which an owner was last seen, this keeps it from ever being idle.
@@ -26,11 +27,20 @@ pub fn judge<T: Slot>(table: &mut SequenceWindows<T>, part: &Identity, range: Ra
             return DedupResult::Expired;
         }
     }
-    if stored.is_none() {
+    raise(table, owner, range.end, entry);
+    if let Some(origin) = Origin::stamp_of(part)
+        && let Some((source, partition)) = SourceId::of_producer(part.producer.as_str())
+    {
+        raise(table, format!("{}{}", source.producer_prefix(), Origin::key(partition)).as_bytes(), origin, entry);
+    }
+    DedupResult::Accepted
+}
+
+fn raise<T: Slot>(table: &mut SequenceWindows<T>, owner: &[u8], floor: u64, entry: u64) {
+    if table.window(owner).is_none() {
         table.admit(owner, NEVER_IDLE);
     }
-    table.raise_floor(owner, range.end, entry);
-    DedupResult::Accepted
+    table.raise_floor(owner, floor, entry);
 }
 
 /// Returns the stored offsets of a source.

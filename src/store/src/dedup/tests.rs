@@ -420,3 +420,16 @@ fn the_kafka_batches_of_a_hung_node_count_once_however_far_the_client_runs_ahead
         assert!(log.identities.producers.remembered() <= kafka::SLOTS_MAX);
     }
 }
+
+#[test]
+fn an_origin_is_stored_and_backed_up_only_with_its_offset() {
+    let mut log = Log::new();
+    for (offsets, epoch) in [(0..10, 0), (10..20, 2), (15..30, 5)] {
+        let origin = hourmark_model::format::Origin { topic: std::num::NonZeroU32::new(9), epoch: Some(epoch) };
+        let range = SourceRange { source: SourceId(1), topic_partition: 3, offsets };
+        log.entry(7, log.offset, vec![Some(origin.stamp(range.identity()))]);
+    }
+    let offsets = TopicOffsets::from([(3, 20), (-4, 9 << 32 | 3)]);
+    assert_eq!(log.identities.source_offsets(SourceId(1)), offsets);
+    assert_eq!(source_offsets(log.identities.producers.owners())[&SourceId(1)], offsets);
+}

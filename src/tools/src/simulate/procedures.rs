@@ -87,7 +87,8 @@ async fn run(
             return Ok(());
         }
         Procedure::Restore => {
-            hourmark_backup::restore(&context, Some(last_backup().name.as_str()), &remote).await?;
+            let (manifest, id) = hourmark_backup::verify(&context, Some(last_backup().name.as_str())).await?;
+            hourmark_backup::restore(&context, &manifest, id, &remote).await?;
             return Ok(());
         }
     };

@@ -1,12 +1,6 @@
 //! A Kafka cluster of two brokers and one topic, in memory.
 
-use crate::codec::{
-    AbortedTransaction, ApiRange, ApiVersionsRequest, ApiVersionsResponse, Broker, EARLIEST, ErrorCode, FetchPartition,
-    FetchRequest, FetchResponse, FetchedPartition, Header, ListOffsetsRequest, ListOffsetsResponse, ListedOffset,
-    MetadataRequest, MetadataResponse, PartitionMetadata, Request, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse, TopicMetadata, decode_header, decode_request, encode_response,
-    read_frame,
-};
+use crate::codec::*;
 use crate::records::Record;
 use crate::testing::BatchSpec;
 use async_trait::async_trait;
@@ -32,6 +26,12 @@ pub struct Kafka {
     pub elections: i32,
     /// The broker that closes its connections.
     pub down: Option<i32>,
+    pub topic_id: u128,
+    pub cleanup_policy: &'static str,
+    /// If not 0, the broker closes connections after this time.
+    pub session_lifetime_ms: i64,
+    /// A fetch with a shorter wait gets no records.
+    pub read_ms: i32,
     fetches: usize,
 }
 
@@ -41,6 +41,8 @@ pub struct Partition {
     pub end: i64,
     /// The first offset of a transaction that is open.
     pub open_from: Option<i64>,
+    /// The offset at which each past leader epoch ends, unless the leader lacks the epoch.
+    epoch_ends: Vec<Option<i64>>,
     batches: Vec<(Range<i64>, Bytes)>,
     /// Each with the offset of its marker.
     aborted: Vec<(AbortedTransaction, i64)>,
@@ -74,7 +76,14 @@ impl Partition {
         let records: Vec<Record<'_>> = std::iter::zip(values, base_offset..)
             .map(|(value, offset)| Record { offset, timestamp_ms: 0, key, value: Some(value.as_bytes()) })
             .collect();
-        let batch = BatchSpec { base_offset, attributes, producer_id, ..BatchSpec::default() }.encode(&records);
+        let batch = BatchSpec {
+            base_offset,
+            leader_epoch: self.epoch() as i32,
+            attributes,
+            producer_id,
+            ..BatchSpec::default()
+        }
+        .encode(&records);
         self.end += values.len() as i64;
         self.batches.push((base_offset..self.end, batch));
         base_offset
@@ -86,6 +95,28 @@ impl Partition {
         let mut bytes = batch.to_vec();
         bytes[at] ^= 0xff;
         *batch = bytes.into();
+    }
+
+    /// Elects a leader that has the records before `end`.
+    pub fn elect(&mut self, end: i64) {
+        self.epoch_ends.push(Some(self.end));
+        let mut is_lost = false;
+        for epoch_end in &mut self.epoch_ends {
+            *epoch_end = epoch_end.filter(|_| !is_lost).map(|offset| offset.min(end));
+            is_lost |= *epoch_end == Some(end);
+        }
+        self.batches.retain(|(offsets, _)| offsets.end <= end);
+        self.end = end;
+    }
+
+    fn epoch(&self) -> u32 {
+        self.epoch_ends.len() as u32
+    }
+
+    fn epoch_end(&self, wanted: &EpochPartition) -> EpochEnd {
+        let ends = (0..=wanted.epoch.unwrap()).zip(self.epoch_ends.iter().copied().chain([Some(self.end)]));
+        let (epoch, offset) = ends.filter_map(|(epoch, end)| Some((epoch, end?))).last().unwrap();
+        EpochEnd { error: ErrorCode::NONE, index: wanted.index, epoch: Some(epoch), offset }
     }
 
     fn stable(&self) -> i64 {
@@ -122,6 +153,8 @@ impl Kafka {
                     ApiRange::of::<MetadataRequest>(),
                     ApiRange::of::<ListOffsetsRequest>(),
                     ApiRange::of::<FetchRequest>(),
+                    ApiRange::of::<EpochEndRequest>(),
+                    ApiRange::of::<DescribeConfigsRequest>(),
                     ApiRange::of::<SaslHandshakeRequest>(),
                     ApiRange::of::<SaslAuthenticateRequest>(),
                 ];
@@ -133,9 +166,26 @@ impl Kafka {
                 *is_logged_in = self.login.map(str::as_bytes) == Some(&token[..]);
                 let error = if *is_logged_in { ErrorCode::NONE } else { ErrorCode::SASL_AUTHENTICATION_FAILED };
                 let message = Some(String::from_utf8_lossy(&token).into_owned());
-                encode_response(header, SaslAuthenticateResponse { error, message, ..Default::default() })
+                encode_response(
+                    header,
+                    SaslAuthenticateResponse {
+                        error,
+                        message,
+                        session_lifetime_ms: self.session_lifetime_ms,
+                        ..Default::default()
+                    },
+                )
             }
             _ if self.login.is_some() && !*is_logged_in => return None,
+            EpochEndRequest::KEY => {
+                let topics = decode_request::<EpochEndRequest>(header, body).unwrap().topics.into_iter();
+                let end = |wanted: EpochPartition| self.partitions[wanted.index as usize].epoch_end(&wanted);
+                encode_response(header, EpochEndResponse { topics: topics.map(|topic| topic.map(end)).collect() })
+            }
+            DescribeConfigsRequest::KEY => {
+                let configs = vec![TopicConfig { name: "cleanup.policy".into(), value: self.cleanup_policy.into() }];
+                encode_response(header, DescribeConfigsResponse { error: ErrorCode::NONE, configs })
+            }
             MetadataRequest::KEY => encode_response(header, self.metadata()),
             ListOffsetsRequest::KEY => encode_response(header, self.list(decode_request(header, body).unwrap())),
             _ => encode_response(header, self.fetch(broker, decode_request(header, body).unwrap())),
@@ -147,13 +197,23 @@ impl Kafka {
     }
 
     fn metadata(&self) -> MetadataResponse {
-        let partition = |index: i32| PartitionMetadata { error: ErrorCode::NONE, index, leader: self.leader(index) };
+        let partition = |index: i32| PartitionMetadata {
+            error: ErrorCode::NONE,
+            index,
+            leader: self.leader(index),
+            epoch: Some(self.partitions[index as usize].epoch()),
+        };
         let partitions = (0..self.partitions.len() as i32).map(partition).collect();
         MetadataResponse {
             brokers: (0..2).map(|id| Broker { id, host: format!("broker-{id}"), port: 9092 }).collect(),
             cluster_id: self.cluster_id.clone(),
             controller_id: 0,
-            topics: vec![TopicMetadata { error: ErrorCode::NONE, name: TOPIC.to_owned(), partitions }],
+            topics: vec![TopicMetadata {
+                error: ErrorCode::NONE,
+                name: TOPIC.to_owned(),
+                id: self.topic_id,
+                partitions,
+            }],
         }
     }
 
@@ -184,6 +244,10 @@ impl Kafka {
             let failed = |error: ErrorCode| FetchedPartition { index, error, ..FetchedPartition::default() };
             if self.leader(index) != broker {
                 failed(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            } else if wanted.leader_epoch.is_some_and(|epoch| epoch != partition.epoch()) {
+                failed(ErrorCode::FENCED_LEADER_EPOCH)
+            } else if request.wait_ms_max < self.read_ms {
+                FetchedPartition { index, records: Bytes::new(), ..partition.fetch(wanted.offset, 0) }
             } else if !(partition.log_start..=partition.end).contains(&wanted.offset) {
                 failed(ErrorCode::OFFSET_OUT_OF_RANGE)
             } else {
@@ -212,9 +276,13 @@ impl Network for FakeNetwork {
 
 async fn serve(kafka: Arc<Mutex<Kafka>>, broker: i32, mut stream: DuplexStream) {
     let mut is_logged_in = false;
+    let opened = tokio::time::Instant::now();
     while let Ok(frame) = read_frame(&mut stream, 1 << 20).await {
         // The clock of a test is paused, and advances only while all tasks wait.
         tokio::time::sleep(Duration::from_millis(100)).await;
+        if (1..opened.elapsed().as_millis() as i64).contains(&lock(&kafka).session_lifetime_ms) {
+            return;
+        }
         let (header, body) = decode_header(frame).unwrap();
         let response = lock(&kafka).respond(broker, &mut is_logged_in, &header, body);
         let Some(response) = response else { return };

@@ -7,7 +7,7 @@ use cluster_base::PartitionId;
 use cluster_base::environment::lock;
 use hourmark_ingest::{Append, AppendError};
 use hourmark_model::domain::{DedupResult, DedupResults, SLOTS};
-use hourmark_model::format::{Batch, EventsEntry, Part, SourceId, SourceRange, TopicOffsets};
+use hourmark_model::format::{Batch, EventsEntry, Origin, Part, SourceId, SourceRange, TopicOffsets};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ pub struct State {
     /// If not 0, every so many appends fail: in turn before and after they were applied.
     pub failure_interval: u64,
     appends: u64,
-    offsets: BTreeMap<PartitionId, TopicOffsets>,
+    pub offsets: BTreeMap<PartitionId, TopicOffsets>,
 }
 
 impl State {
@@ -35,6 +35,10 @@ impl State {
             return DedupResult::Expired;
         }
         *stored = range.end;
+        self.offsets
+            .entry(partition)
+            .or_default()
+            .extend(Origin::stamp_of(identity).map(|origin| (Origin::key(topic_partition), origin)));
         if part.events > 0 {
             Batch::decode(&part.batch).unwrap().for_each_app(|_, events| {
                 self.counted.extend(events.iter().map(|(_, time)| time.as_ms().round() as u64));

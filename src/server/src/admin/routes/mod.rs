@@ -4,6 +4,7 @@
 //! `/openapi.json` is made. The routes for events are in `src/server/src/ingest`, those for questions in `src/server/src/query`.
 
 mod commands;
+pub mod corrections;
 pub mod erase;
 mod metrics;
 mod nodes;

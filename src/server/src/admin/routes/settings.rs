@@ -8,10 +8,9 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use hourmark_api::{ChangeableSettings, FOREVER, OFF, SettingsUpdate};
+use hourmark_api::{ChangeableSettings, FOREVER, OFF, SettingsUpdate, parse_retention};
 use hourmark_model::domain::{
     AppId, Expiry, MinuteRetention, Retention, Selection, Window, format_bytes, format_duration, parse_bytes,
-    parse_duration,
 };
 use serde::Deserialize;
 use std::sync::Arc;
@@ -145,27 +144,8 @@ fn minute_bytes(text: &str) -> Result<u64, Problem> {
 }
 
 /// Parses a retention, which must be a whole number of hours: rounding it down would delete data early.
-///
-/// Minutes are rejected even if they add up to whole hours, because someone who writes `60m` may mean months.
 fn hours(name: &str, text: &str) -> Result<Option<u32>, Problem> {
-    if text == FOREVER {
-        return Ok(None);
-    }
-    let mut units = text.split(|letter: char| !letter.is_alphabetic()).filter(|unit| !unit.is_empty());
-    let has_only_large_units = units.all(|unit| unit.starts_with(['h', 'd', 'w']));
-    let hours = parse_duration(text).filter(|_| has_only_large_units).and_then(whole_hours).filter(|hours| *hours > 0);
-    let refusal = || {
-        Problem::bad_parameter(
-            name,
-            format!("{text:?} is not a valid retention: use whole hours or days, such as 36h or 90d, or {FOREVER}"),
-        )
-    };
-    hours.map(Some).ok_or_else(refusal)
-}
-
-fn whole_hours(duration: Duration) -> Option<u32> {
-    let hours = u32::try_from(duration.as_secs() / 3600).ok()?;
-    (Duration::from_hours(hours.into()) == duration).then_some(hours)
+    parse_retention(text).map_err(|why| Problem::bad_parameter(name, why))
 }
 
 fn written(expiry: &Expiry, window: Window, minutes: Option<MinuteRetention>) -> ChangeableSettings {

@@ -24,7 +24,7 @@ const CREDENTIAL_BYTES_MAX: usize = 4096;
 const NAME_BYTES_MAX: usize = 249;
 
 type Manager = Arc<dyn SourceManager>;
-type Name = Result<Path<String>, PathRejection>;
+pub(super) type Name = Result<Path<String>, PathRejection>;
 
 /// The routes for sources.
 pub fn source_endpoints(manager: Arc<dyn SourceManager>) -> Endpoints {
@@ -153,7 +153,7 @@ impl Resumption {
         (status = 200, description = "The source is resumed", body = SourceChange),
         (status = 400, description = "`bad_parameter`", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "`no_such_source`", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "`kafka_failed`: the offsets cannot be looked up, or the topic does not have the offset of `skip_to`", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "`kafka_failed`: the topic has diverged, the offsets cannot be looked up, or the topic does not have the offset of `skip_to`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "`unavailable`: the source may or may not be resumed", body = Problem, content_type = "application/problem+json")
     )
 )]
@@ -206,13 +206,13 @@ async fn change(
     Ok(Json(SourceChange::default()))
 }
 
-fn checked_name(path: Name) -> Result<String, Problem> {
+pub(super) fn checked_name(path: Name) -> Result<String, Problem> {
     let Path(name) = path.map_err(|_| Problem::unreadable_path("name"))?;
     check_name(&name).map_err(|why| Problem::bad_parameter("name", why))?;
     Ok(name)
 }
 
-fn check(request: &SourceRequest) -> Result<(), Problem> {
+pub(super) fn check(request: &SourceRequest) -> Result<(), Problem> {
     if !(1..=BROKERS_MAX).contains(&request.brokers.len()) || !request.brokers.iter().all(|broker| is_address(broker)) {
         let why = format!("must be 1 to {BROKERS_MAX} addresses such as kafka-1:9092, without a scheme or a login");
         return Err(Problem::bad_parameter("brokers", why));

@@ -1,0 +1,46 @@
+//! Lists and prunes the backups in a target, without a cluster.
+
+use super::failure;
+use super::summary::Summary;
+use crate::failure::{Failure, Outcome};
+use crate::output::{self, Format, json};
+use crate::process::tell;
+use hourmark_backup::{Context, Error, Pruned, read_manifest};
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+
+/// Prints the backups, newest first.
+pub async fn list(context: &Context, format: Format) -> Outcome {
+    let backups = summaries(context).await?;
+    output::print(&match format {
+        Format::Table => Summary::table(&backups).fitted(1),
+        Format::Csv => Summary::table(&backups).to_csv(),
+        Format::Json => json(&serde_json::json!({ "backups": backups })),
+    })
+}
+
+/// Keeps the newest backups of each cluster.
+pub async fn prune(context: &Context, keep: NonZeroUsize) -> Outcome {
+    let mut clusters = BTreeSet::from_iter(summaries(context).await?.into_iter().map(|backup| backup.cluster_id));
+    // A target without a backup can still have the chunks of a failed one.
+    clusters.extend(clusters.is_empty().then(String::new));
+    for cluster in clusters {
+        let pruned = hourmark_backup::prune(context, &cluster, keep, &BTreeSet::new()).await;
+        let Pruned { backups_deleted, chunks_deleted, warning } = pruned.map_err(failure)?;
+        warning.iter().for_each(|warning| tell(format_args!("warning: {warning}")));
+        tell(format_args!("deleted {backups_deleted} backups and {chunks_deleted} chunks"));
+    }
+    Ok(())
+}
+
+async fn summaries(context: &Context) -> Result<Vec<Summary>, Failure> {
+    let mut summaries = Vec::new();
+    for name in hourmark_backup::list(context).await.map_err(failure)? {
+        match read_manifest(context, &name).await {
+            Ok((manifest, _)) => summaries.push(Summary::of(&manifest)),
+            Err(error @ (Error::Damaged { .. } | Error::Newer(_))) => tell(format_args!("warning: {name}: {error}")),
+            Err(error) => return Err(failure(error)),
+        }
+    }
+    Ok(summaries)
+}

@@ -1,0 +1,61 @@
+//! Finds out whether the stored offsets still refer to the records that were read, and where to continue if they do not.
+//!
+//! ```text
+//!   what was read     ── epoch 4 ──────────────────┤ 1500
+//!   the new leader    ── epoch 4 ──────┬── epoch 5 ────────────
+//!                                      1000: both have the same records up to here
+//! ```
+
+use super::offsets::Offsets;
+use super::topic::{Client, Leader, Position, Topic};
+use crate::codec::EpochEnd;
+use hourmark_model::format::{Origin, SourceDefinition};
+use std::collections::BTreeMap;
+
+/// A partition whose leader lacks records that were read.
+pub struct Divergence {
+    pub partition: i32,
+    /// The offset up to which it was read.
+    pub read: u64,
+    /// The offset up to which the leader has the same records, if that is known.
+    pub common: Option<u64>,
+}
+
+pub fn is_recreated(topic: &Topic, offsets: &Offsets) -> bool {
+    offsets.topic().zip(topic.client.id).is_some_and(|(stored, current)| stored != current)
+}
+
+/// Checks the partitions of one leader against offsets that were just loaded.
+pub async fn divergences(leader: &mut Leader, client: &Client, offsets: &Offsets) -> Result<Vec<Divergence>, String> {
+    let epochs = leader.partitions.iter().filter_map(|index| Some((*index, offsets.furthest(*index)?.1))).collect();
+    let divergence = |end: EpochEnd| {
+        let (read, epoch) = offsets.furthest(end.index)?;
+        let common = u64::try_from(end.offset).ok().filter(|offset| *offset < read);
+        // A leader returns no epoch if the requested one is after its own.
+        let lacks_epoch = end.epoch.or(client.epochs.get(&end.index).copied()).is_some_and(|found| found < epoch);
+        (common.is_some() || lacks_epoch).then_some(Divergence { partition: end.index, read, common })
+    };
+    Ok(leader.epoch_ends(client, epochs).await?.into_iter().filter_map(divergence).collect())
+}
+
+/// Moves the offsets in a definition back to the first records that were not read. It must have taken over the stored offsets.
+pub async fn rewind(topic: &mut Topic, source: &mut SourceDefinition) -> Result<(), String> {
+    let offsets = Offsets::new(source.start.clone(), BTreeMap::new(), source.counted.clone());
+    if is_recreated(topic, &offsets) {
+        source.start = topic.start_offsets(Position::Earliest).await?;
+        source.counted.clear();
+        return Ok(());
+    }
+    topic.check_leaders()?;
+    let origin = Origin { topic: topic.client.id, epoch: None };
+    for leader in &mut topic.leaders {
+        for Divergence { partition, read, common } in divergences(leader, &topic.client, &offsets).await? {
+            for copy in source.counted.iter_mut().map(|counted| &mut counted.offsets).chain([&mut source.start]) {
+                if let Some(&offset) = copy.get(&partition) {
+                    origin.set(copy, partition, offset.min(common.unwrap_or(read)));
+                }
+            }
+        }
+    }
+    Ok(())
+}

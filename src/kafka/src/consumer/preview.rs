@@ -1,0 +1,109 @@
+//! Shows how a source would read a few records, so that a wrong field mapping is noticed before it matters.
+
+use super::decode::Chunk;
+use super::topic::{Position, Topic};
+use super::writer::Writer;
+use crate::values::Mapper;
+use hourmark_ingest::intake::catching_panics;
+use hourmark_model::domain::{Event, EventTime, OutcomeKind};
+use hourmark_model::format::RecordCounts;
+use std::sync::Arc;
+use std::time::Duration;
+
+const SHOWN_MAX: usize = 5;
+/// The records that are read of each partition.
+const SAMPLED: u64 = 5;
+/// Each partition takes a request.
+const PARTITIONS_MAX: usize = 16;
+const FETCH_BYTES: usize = 16 << 10;
+
+/// The result of reading a sample of a topic.
+#[derive(Debug, Default)]
+pub struct Preview {
+    /// Describes an event or a rejection in each line.
+    pub records: Vec<String>,
+    /// Counts the whole sample.
+    pub counts: RecordCounts,
+    /// Why the source may miss records.
+    pub warnings: Vec<String>,
+}
+
+/// Reads the records that are nearest to a position. Stores nothing.
+pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position: Position) -> Result<Preview, String> {
+    let mapper = Arc::new(mapper);
+    let earliest = topic.offsets(Position::Earliest).await?;
+    let ends = topic.offsets(Position::Stable).await?;
+    let with_records = ends.iter().filter(|(partition, end)| earliest.get(partition) < Some(end));
+    let sampled = Vec::from_iter(with_records.take(PARTITIONS_MAX).map(|(partition, _)| *partition));
+    topic.retain(|partition| sampled.contains(&partition));
+    let mut preview = Preview::default();
+    // Earlier events may have been deleted.
+    let mut complete_from = None;
+    for leader in &mut topic.leaders {
+        for partition in leader.partitions.clone() {
+            let first = earliest[&partition];
+            let start = if position == Position::Earliest {
+                first
+            } else {
+                first.max(ends[&partition].saturating_sub(SAMPLED))
+            };
+            leader.partitions = vec![partition];
+            let Some(fetched) = leader.fetch(&topic.client, vec![start], FETCH_BYTES, Duration::ZERO).await?.pop()
+            else {
+                continue;
+            };
+            let mut decoder = writer.decoder(mapper.clone(), Vec::new(), FETCH_BYTES);
+            let permit = writer.intake.admit().map_err(|error| error.to_string())?;
+            let decoded = writer.intake.prepare(permit, move |permit| {
+                catching_panics(|| Ok(decoder.decode(fetched, start..start + SAMPLED, permit)))
+            });
+            let (chunks, _permit) = decoded.await.map_err(|error| error.to_string())?;
+            for chunk in chunks.map_err(|error| format!("cannot read partition {partition}: {error}"))? {
+                let oldest = preview.add(&chunk);
+                complete_from = complete_from.max(oldest.filter(|_| start == first && first > 0));
+            }
+        }
+    }
+    if let Some((since, oldest)) = mapper.since.zip(complete_from).filter(|(since, oldest)| since < oldest) {
+        preview
+            .warnings
+            .push(format!("Kafka has deleted records before {oldest}, so a replay since {since} may be incomplete"));
+    }
+    preview.warnings.extend(compaction_warning(&mut topic).await);
+    Ok(preview)
+}
+
+impl Preview {
+    /// Returns the time of the chunk's first event.
+    fn add(&mut self, chunk: &Chunk) -> Option<EventTime> {
+        self.counts += chunk.counts;
+        let of_lines = chunk.rejections.listed.iter().map(|(line, reason)| chunk.rejections.message(*line, *reason));
+        let of_values = chunk.values.unreadable().keys().map(|reason| reason.message().to_owned());
+        self.records.extend(of_lines.chain(of_values).take(SHOWN_MAX).map(|why| format!("rejected: {why}")));
+        self.records.truncate(SHOWN_MAX);
+        let mut first = None;
+        chunk.values.for_each_event(|event, route| {
+            first.get_or_insert(event.time);
+            if self.records.len() < SHOWN_MAX {
+                self.records.push(describe(event, route));
+            }
+        });
+        first
+    }
+}
+
+fn describe(event: &Event<'_>, route: &str) -> String {
+    let route = if route.is_empty() { "no route".to_owned() } else { format!("route {route}") };
+    let status = event.details.outcome.status().map_or("no status".to_owned(), |status| format!("status {status}"));
+    let failed = if event.details.outcome.kind() == Some(OutcomeKind::Error) { ", failed" } else { "" };
+    format!("{}, app {}, {} ms, {route}, {status}{failed}", event.time, event.app_id, event.response_time.as_ms())
+}
+
+async fn compaction_warning(topic: &mut Topic) -> Option<String> {
+    match topic.config("cleanup.policy").await {
+        Ok(policy) => policy.contains("compact").then(|| {
+            "the topic is compacted, so Kafka may remove records before they are read; set its cleanup.policy to delete".to_owned()
+        }),
+        Err(why) => Some(format!("cannot check whether the topic is compacted, which would lose records: {why}")),
+    }
+}
