@@ -60,6 +60,11 @@ impl RecordMetrics {
         metrics
     }
 
+    /// Removes the series of a source.
+    pub fn forget(&self, source: &str) {
+        lock(&self.records).retain(|(name, _), _| name != source);
+    }
+
     /// Adds to the count of each kind. `source` is a valid name, or empty for producers.
     pub fn add(&self, source: &str, counts: &[(&'static str, u64)]) {
         let mut records = lock(&self.records);

@@ -69,6 +69,12 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
             .warnings
             .push(format!("Kafka has deleted records before {oldest}, so a replay since {since} may be incomplete"));
     }
+    let emptied = ends.iter().find(|(partition, end)| **end > 0 && earliest.get(partition) == Some(end));
+    if let Some((partition, _)) = emptied.filter(|_| mapper.since.is_some()) {
+        preview
+            .warnings
+            .push(format!("Kafka has deleted all records of partition {partition}, so a replay may be incomplete"));
+    }
     preview.warnings.extend(compaction_warning(&mut topic).await);
     Ok(preview)
 }

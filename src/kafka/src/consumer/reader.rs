@@ -467,3 +467,9 @@ impl Reader {
         progress.error = Some(error);
     }
 }
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.writer.record_metrics.forget(&self.name);
+    }
+}

@@ -31,7 +31,7 @@ pub struct Writer {
     pub(super) intake: Intake,
     append: Arc<dyn Append>,
     bad_records: BadRecords,
-    record_metrics: RecordMetrics,
+    pub(super) record_metrics: RecordMetrics,
     /// Identifies this process in the entries of sources, which are numbered apart from its other entries.
     edge: OnceLock<u128>,
     sequences: Mutex<BTreeMap<PartitionId, u64>>,

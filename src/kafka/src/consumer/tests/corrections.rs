@@ -159,3 +159,13 @@ async fn a_preview_shows_records_and_warns_of_what_the_topic_lacks() {
     }
     world.assert_counted(0..0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_preview_of_a_replay_warns_of_an_emptied_partition() {
+    let world = World::new(2);
+    world.produce(0..20);
+    world.partition(0, |partition| partition.log_start = 20);
+    let mapper = mapper(&[("since".into(), "2026-11-22T11".into())].into(), &[]).unwrap();
+    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    assert!(found.warnings.concat().contains("all records of partition 0"), "{found:?}");
+}

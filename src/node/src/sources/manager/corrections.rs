@@ -46,6 +46,7 @@ impl SourceCorrector for Manager {
         if self.definitions.get().1.0.values().any(|other| other.id != known.id && has_same_events(other, &new)) {
             return Err(SourceError::Exists("another source already reads this topic with these fields".to_owned()));
         }
+        self.check_replay_ended(name, &known, &new).await?;
         let (revision, paused) = self.pause(name, known.id).await?;
         let source = SourceDefinition { brokers: new.brokers, ..paused };
         // The new mapping may send a record to another Hourmark partition, so no record may be in only some of them.
@@ -78,6 +79,23 @@ impl Manager {
             return Err(SourceError::FeatureLevel);
         }
         self.known(name).await
+    }
+
+    /// Until a replay has caught up, only its `since` keeps the earlier hours from counting twice.
+    async fn check_replay_ended(
+        &self,
+        name: &str,
+        old: &SourceDefinition,
+        new: &SourceDefinition,
+    ) -> Result<(), SourceError> {
+        let Some(since) = old.fields.get("since").filter(|since| new.fields.get("since") != Some(*since)) else {
+            return Ok(());
+        };
+        let reader = messages::progress(&self.definitions.cluster, self.definitions.home(old.id), old.id).await;
+        if reader.is_some_and(|(_, progress)| progress.is_running && progress.lag() == Some(0)) {
+            return Ok(());
+        }
+        Err(SourceError::Unavailable(format!("source {name} must keep --since {since} until it runs with a lag of 0")))
     }
 
     /// `paused`: the revision that has paused the source.
