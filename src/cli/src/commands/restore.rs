@@ -118,7 +118,7 @@ async fn check_and_restore(
         .map_err(|error| Error::Unusable(format!("cannot read the backup's settings: {error}; upgrade Hourmark")))?;
     let expiry = Expiry { revision: 0, retention, now: EventTime(context.clock.now_ms()).hour() };
     let inspection = inspect(context, &manifest, id, expiry).await?;
-    if !arguments.skip_damaged {
+    if !arguments.skip_damaged || inspection.intact.totals.events == 0 {
         inspection.require_whole()?;
     }
     let expired = inspection.events_expired;

@@ -172,6 +172,12 @@ pub fn open_all(log: &Path, history: &History, inodes: &[u64]) -> io::Result<Vec
     Ok(files)
 }
 
+/// A reason follows exactly one time. Anything more may be the name of another log.
+fn without_reason(mark: &str) -> &str {
+    let parts = mark.split_at_checked("-2026-12-22T20-15-03.000".len());
+    parts.filter(|(_, reason)| REASONS.contains(reason)).map_or(mark, |(time, _)| time)
+}
+
 fn is_compressed_name(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "gz" || extension == "zst")
 }
@@ -179,7 +185,7 @@ fn is_compressed_name(path: &Path) -> bool {
 /// What the name of a file says about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Name {
-    /// Rotation gives it: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03-size.log`.
+    /// Rotation gives it: `access.log.1`, `access.log-20261222.gz`, `access-2026-12-22T20-15-03.000-size.log`.
     Rotated,
     /// Rotation may give it, but it may be the log of another process: `access-2.log`, `access.log.3.old`. With a hash of the name
     /// without its digits.
@@ -205,9 +211,7 @@ impl Name {
         let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
         match name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)) {
             _ if name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1)) => Name::Rotated,
-            Some(mark) if is_mark(REASONS.iter().find_map(|reason| mark.strip_suffix(reason)).unwrap_or(mark), 8) => {
-                Name::Rotated
-            }
+            Some(mark) if is_mark(without_reason(mark), 8) => Name::Rotated,
             _ if name != log && name.contains(stem) && name.contains(extension) => {
                 Name::Similar(xxh3_64(name.replace(char::is_numeric, "").as_bytes()))
             }
@@ -223,13 +227,24 @@ mod tests {
     #[test]
     fn other_logs_are_not_taken_for_rotated_ones() {
         let is = |name: &str| Name::of(Path::new("/l/access.log"), &Path::new("/l").join(name)) == Name::Rotated;
-        for name in ["access.log.1", "access.log.2.gz", "access.log-20261222.zst", "access-2026-12-22T20-15-03.000.log"]
-        {
+        for name in [
+            "access-2026-12-22T20-15-03.000-size.log.gz",
+            "access.log.1",
+            "access.log.2.gz",
+            "access.log-20261222.zst",
+            "access-2026-12-22T20-15-03.000.log",
+        ] {
             assert!(is(name), "{name}");
         }
-        for name in
-            ["access.log", "access.log.gz", "access-2.log", "access.log.rejected-1", "access.log2", "error.log.1"]
-        {
+        for name in [
+            "access.log",
+            "access.log.gz",
+            "access-2.log",
+            "access.log.rejected-1",
+            "access.log2",
+            "error.log.1",
+            "access-8080-2026-12-22T20-15-03.000-size.log.gz",
+        ] {
             assert!(!is(name), "{name}");
         }
     }
