@@ -41,6 +41,8 @@ struct Machine {
     /// old bytes behind a write stay.
     has_direct_writes: bool,
     wrongs: ActiveFaults,
+    /// Whether the store has created one of its markers of damage.
+    is_marked_damaged: bool,
     trace: Option<Vec<Operation>>,
 }
 
@@ -68,6 +70,7 @@ impl SimulatedDisk {
             capacity_bytes: None,
             has_direct_writes,
             wrongs: ActiveFaults::default(),
+            is_marked_damaged: false,
             trace: None,
         };
         SimulatedDisk { machine: Arc::new(Mutex::new(machine)), process: 0 }
@@ -176,6 +179,11 @@ impl SimulatedDisk {
         self.machine().wrongs.take_failed(within)
     }
 
+    /// Whether the store has found damage since the last call.
+    pub fn take_marked_damaged(&self) -> bool {
+        std::mem::take(&mut self.machine().is_marked_damaged)
+    }
+
     /// Ends all faults.
     pub fn heal(&self) {
         let mut machine = self.machine();
@@ -279,6 +287,7 @@ impl Disk for SimulatedDisk {
             return Err(io::ErrorKind::NotFound.into());
         }
         let file = machine.volume.next_file();
+        machine.is_marked_damaged |= path.to_string_lossy().starts_with("rollups.damaged");
         machine.perform(Operation::Create(path.to_owned(), file));
         Ok(self.open_file(file, access))
     }

@@ -100,6 +100,7 @@ impl World {
             self.do_what_is_due();
             let stepped = self.network.step();
             self.handle_ended_nodes();
+            self.check_stores();
             self.shared.takeovers.set(self.watch.borrow().takeovers);
             if let Some(violation) = self.violation(end) {
                 return Err(violation);
@@ -236,6 +237,18 @@ impl World {
                 self.node(number).cut_power(&network, &watch);
                 let down_ms = self.take_down_ms(number);
                 self.later(down_ms, FollowUp::Start(number));
+            }
+        }
+    }
+
+    /// A node rebuilds a damaged partition without stopping, which must not hide that it has caused the damage itself.
+    fn check_stores(&self) {
+        for Node { name, hardware, .. } in self.nodes.values() {
+            if hardware.disk.take_marked_damaged() && !self.shared.faulty_disks.borrow().contains(name) {
+                self.shared.report(Err(Violation::new(
+                    "stays-up",
+                    format!("{name} has a damaged store without a disk fault"),
+                )));
             }
         }
     }
