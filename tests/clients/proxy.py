@@ -39,6 +39,7 @@ http {{
     listen 127.0.0.1:{TLS} ssl http2; ssl_certificate server.pem; ssl_certificate_key server.key;
     location /hourmark/ {{ proxy_pass http://127.0.0.1:{NODE}/; proxy_http_version 1.1; }}
     location /locked/ {{ auth_basic locked; auth_basic_user_file users; proxy_pass http://127.0.0.1:{NODE}/; }}
+    location /tiny/ {{ client_max_body_size 100; proxy_pass http://127.0.0.1:{NODE}/; }}
     location /down/ {{ proxy_pass http://127.0.0.1:{NOBODY}/; }}
     location /page {{ proxy_pass http://127.0.0.1:{PAGES}; }}
   }}
@@ -120,9 +121,11 @@ def command_line() -> None:
     ):
         said = done.stderr
         assert done.returncode == code and words in said and said.count("\n") == 1 and "canary" not in said, done
-    done = hourmark("send events --again --body-bytes 2MiB --connections 1")
+    assert answer("send events --again --body-bytes 2MiB --connections 1")["accepted"] == 10_000
+    # Not even one line fits.
+    done = hourmark("send events --again --connections 1", f"https://localhost:{TLS}/tiny")
     assert done.returncode == 1 and "client_max_body_size" in done.stderr and "<" not in done.stderr, done
-    assert answer("erase a/b --yes")["events"] == 10_000
+    assert answer("erase a/b --yes")["events"] == 20_000
 
 
 def curl() -> None:
