@@ -45,6 +45,8 @@ pub struct Generations {
     surveyed: Option<(Instant, Option<u64>)>,
     /// Whether the user was told that rotated files may be missed.
     has_warned: bool,
+    /// The patterns of the [similar](Name::Similar) names whose files the user was told are not read.
+    reported_patterns: BTreeSet<u64>,
 }
 
 impl Generation {
@@ -75,7 +77,15 @@ impl Generations {
         // Only an open file keeps its inode from being used again, and without events no content tells that this has happened.
         let known = tracks.iter().filter(|track| track.has_events);
         let all = known.map(|track| Generation::new(track.clone(), None)).collect();
-        Generations { log, history, all, untracked: Vec::new(), surveyed: None, has_warned: false }
+        Generations {
+            log,
+            history,
+            all,
+            untracked: Vec::new(),
+            surveyed: None,
+            has_warned: false,
+            reported_patterns: BTreeSet::new(),
+        }
     }
 
     pub fn tracks(&self) -> Vec<Track> {
@@ -195,6 +205,29 @@ impl Generations {
         name == Name::Rotated || (name != Name::Other && self.all.iter_mut().any(shows_it))
     }
 
+    /// If rotation gives similar names, a file with another pattern may have lines of the log too: `app.log.Tue` after `app.log.Mon`.
+    fn report_unread(&mut self, unread: &mut LogFile) {
+        let Name::Similar(pattern) = unread.name else { return };
+        let mut files = self.all.iter().filter_map(|generation| generation.file.as_ref());
+        if files.any(|file| matches!(file.name, Name::Similar(_)))
+            && !self.reported_patterns.contains(&pattern)
+            && !self.is_known(unread)
+        {
+            self.reported_patterns.insert(pattern);
+            tell(format_args!(
+                "warning: {} and names that differ from it only in digits are not read; if they are rotated files of {}, \
+                 import them with `hourmark send`, and rotate to names with a number or a time",
+                unread.path.display(),
+                self.log.display()
+            ));
+        }
+    }
+
+    /// Whether a file has lines from before the first start, or is a copy of a generation.
+    fn is_known(&self, file: &mut LogFile) -> bool {
+        self.history.has(file) || self.all.iter().any(|known| known.track.has_events && known.track.begins_like(file))
+    }
+
     /// Begins generations for files that have none.
     fn adopt(&mut self, files: Vec<LogFile>) {
         let before = std::mem::take(&mut self.untracked);
@@ -207,12 +240,12 @@ impl Generations {
                     .find(|(inode, _)| *inode == file.inode)
                     .map_or_else(Instant::now, |(_, since)| *since);
                 let is_empty = file.length().is_ok_and(|length| length == 0);
-                if is_empty
-                    || since.elapsed() < SURVEY_EVERY
-                    || !self.is_rotated(file.name)
-                    || self.history.has(&mut file)
-                    || self.all.iter().any(|known| known.track.has_events && known.track.begins_like(&mut file))
-                {
+                let is_due = !is_empty && since.elapsed() >= SURVEY_EVERY;
+                let is_rotated = is_due && self.is_rotated(file.name);
+                if is_due && !is_rotated {
+                    self.report_unread(&mut file);
+                }
+                if !is_rotated || self.is_known(&mut file) {
                     self.untracked.extend((!is_empty).then_some((file.inode, since)));
                     continue;
                 }
@@ -261,28 +294,47 @@ mod tests {
             ("archive-#", false),
             ("old/app.log.#", false),
         ] {
-            let directory = tempfile::tempdir().unwrap();
-            let path = |name: &str| directory.path().join(name);
-            std::fs::create_dir(path("old")).unwrap();
-            std::fs::write(path("app.log"), "first\n").unwrap();
-            let mut generations = Generations::new(path("app.log"), History::default(), &[]);
-            generations.survey().unwrap();
-            generations.all[0].track.advance(b"first\n");
-            generations.all[0].track.has_events = true;
-            for number in ["1", "2"] {
-                std::fs::rename(path("app.log"), path(&pattern.replace('#', number))).unwrap();
-                std::fs::write(path("app.log"), format!("after {number}\n")).unwrap();
-            }
-            std::fs::write(path("app-errors.log"), "another log\n").unwrap();
-            for _ in 0..2 {
-                generations.survey().unwrap();
-                tokio::time::advance(SURVEY_EVERY).await;
-            }
+            let generations =
+                after_outage([&pattern.replace('#', "1"), &pattern.replace('#', "2")], &["app-errors.log"]).await;
             assert_eq!(
                 (generations.all.len(), generations.has_warned),
                 (2 + usize::from(is_found), !is_found),
                 "{pattern}"
             );
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_missed_file_whose_suffix_varies_in_letters_is_reported() {
+        for names in
+            [["app.log.Mon", "app.log.Tue"], ["app-3fa9.log", "app-b07c.log"], ["app.log-31Jan", "app.log-01Feb"]]
+        {
+            assert_eq!(after_outage(names, &[]).await.reported_patterns.len(), 1, "{names:?}");
+        }
+        assert!(after_outage(["app.log.1", "app.log.2"], &["app-errors.log"]).await.reported_patterns.is_empty());
+    }
+
+    /// Reads a line of `app.log`, which is then rotated to both names before the next survey.
+    async fn after_outage(names: [&str; 2], neighbors: &[&str]) -> Generations {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        std::fs::create_dir(path("old")).unwrap();
+        std::fs::write(path("app.log"), "first\n").unwrap();
+        let mut generations = Generations::new(path("app.log"), History::default(), &[]);
+        generations.survey().unwrap();
+        generations.all[0].track.advance(b"first\n");
+        generations.all[0].track.has_events = true;
+        for name in names {
+            std::fs::rename(path("app.log"), path(name)).unwrap();
+            std::fs::write(path("app.log"), format!("after {name}\n")).unwrap();
+        }
+        for name in neighbors {
+            std::fs::write(path(name), "another log\n").unwrap();
+        }
+        for _ in 0..2 {
+            generations.survey().unwrap();
+            tokio::time::advance(SURVEY_EVERY).await;
+        }
+        generations
     }
 }

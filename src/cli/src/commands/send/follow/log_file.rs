@@ -178,6 +178,13 @@ fn without_reason(mark: &str) -> &str {
     parts.filter(|(_, reason)| REASONS.contains(reason)).map_or(mark, |(time, _)| time)
 }
 
+/// The number in `-8080-2026-12-22` may be part of another log's name.
+fn has_number_before_date(mark: &str) -> bool {
+    let numbers =
+        Vec::from_iter(mark.split(|character: char| !character.is_ascii_digit()).filter(|digits| !digits.is_empty()));
+    matches!(numbers[..], [number, date, ..] if number.len() <= "65535".len() && date.len() >= "2026".len() && date.starts_with("20"))
+}
+
 fn is_compressed_name(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "gz" || extension == "zst")
 }
@@ -211,7 +218,7 @@ impl Name {
         let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
         match name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)) {
             _ if name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1)) => Name::Rotated,
-            Some(mark) if is_mark(without_reason(mark), 8) => Name::Rotated,
+            Some(mark) if is_mark(without_reason(mark), 8) && !has_number_before_date(mark) => Name::Rotated,
             _ if name != log && name.contains(stem) && name.contains(extension) => {
                 Name::Similar(xxh3_64(name.replace(char::is_numeric, "").as_bytes()))
             }
@@ -243,6 +250,8 @@ mod tests {
             "access.log.rejected-1",
             "access.log2",
             "error.log.1",
+            "access-8080-2026-12-22T20-15-03.000.log",
+            "access_2-20261222.log",
             "access-8080-2026-12-22T20-15-03.000-size.log.gz",
         ] {
             assert!(!is(name), "{name}");
