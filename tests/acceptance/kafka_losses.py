@@ -7,17 +7,11 @@ Three brokers compact a topic, recreate topics, and elect leaders with and witho
 that are restored from backups of before and after the loss. After --accept-loss, every record that was sent must count once.
 """
 
-import argparse
 import collections
-import pathlib
-import shutil
-import signal
-import sys
-import tempfile
 
 import kafka_cluster
 from harness import say
-from kafka_source import QUICK_FAILOVER, Driver, event, start_nodes, wait_until
+from kafka_source import QUICK_FAILOVER, Driver, event, run_script, start_nodes, wait_until
 
 # A "running" source sees a log that ends before its offset. A "paused" one sees the log only after it has grown beyond that offset.
 RECREATED = ("recreated-running", "recreated-paused")
@@ -69,8 +63,28 @@ def check_compaction_warns(hourmark, topics):
     for command in (["source", "list"], ["status", "--check"]):
         output = hourmark.run(*command, "-o", "table") + hourmark.output[-1]
         assert "compaction removed 49 records" in output, output
+    assert has_metrics(hourmark, "compacted")
     hourmark.run("source", "remove", "compacted")
+    wait_until("the source to leave the metrics", lambda: not has_metrics(hourmark, "compacted"))
     say("ok: a compacted topic warns")
+
+
+def has_metrics(hourmark, source):
+    return any(f'source="{source}"' in hourmark.get(node, "/metrics") for node in hourmark.cluster.nodes)
+
+
+def check_replay_keeps_its_start(hourmark, topics):
+    topics.create("replayed", "2")
+    hourmark.add("replayed", "--since", "2099-01-01T00")
+    hourmark.pause("replayed")
+    topics.send(["replayed"], 10)
+    assert "resume it first" in hourmark.add("replayed", "--change-fields", code=1)
+    hourmark.run("source", "resume", "replayed")
+    hourmark.add("replayed", "--change-fields")
+    topics.send(["replayed"], 3)
+    hourmark.expect_count("replayed", "replayed", 3)
+    hourmark.run("source", "remove", "replayed")
+    say("ok: a replay keeps --since until it has caught up")
 
 
 def add_sources(hourmark, topics):
@@ -112,6 +126,7 @@ def check_loss_must_be_accepted(hourmark):
     for topic, reason in REASONS.items():
         error = hourmark.wait_for_source(topic, state="stopped")["error"]
         assert reason in error and "--accept-loss" in error, error
+        hourmark.run("source", "pause", topic)
         for flags in ([], ["--skip-missing"]):
             assert "--accept-loss" in hourmark.run("source", "resume", topic, *flags, code=1)
         assert hourmark.summary(topic)["count"] == (150 if topic in UNCLEAN else 100), (topic, hourmark.summary(topic))
@@ -137,6 +152,7 @@ def test_losses(directory, port):
             hourmark.cluster.wait_highest_level()
             add_sources(hourmark, topics)
             check_compaction_warns(hourmark, topics)
+            check_replay_keeps_its_start(hourmark, topics)
             read_records_that_broker_1_lacks(hourmark, topics)
             hourmark.run("backup", directory / "before")
             lose_records(hourmark, topics)
@@ -150,6 +166,7 @@ def test_losses(directory, port):
                 restored.run("restore", directory / backup)
                 # A paused source finds the loss when it is resumed.
                 for name, source in restored.sources().items():
+                    assert source["state"] == ("stopped" if backup == "after" and name in REASONS else "paused"), source
                     if source["state"] == "paused":
                         restored.run("source", "resume", name)
                 check_loss_must_be_accepted(restored)
@@ -157,16 +174,5 @@ def test_losses(directory, port):
                 say(f"ok: the same holds for a backup from {backup} the loss")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--base-port", type=int, default=25450, help="first of the 40 ports that are used")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # Unwinding stops the servers.
-    # A failure leaves the directory, which has the logs.
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="hourmark-kafka-losses-"))
-    test_losses(directory, options.base_port)
-    shutil.rmtree(directory)
-
-
 if __name__ == "__main__":
-    main()
+    run_script(test_losses, __doc__, 25450)

@@ -7,7 +7,6 @@ Each block runs as one shell script while a service sends records. Only addresse
 are used for a rolling restart. After each block that changes the cluster, every hour must have the count and the sum that were sent.
 """
 
-import argparse
 import collections
 import concurrent.futures
 import csv
@@ -17,17 +16,14 @@ import os
 import pathlib
 import re
 import shlex
-import shutil
 import signal
 import subprocess
-import sys
-import tempfile
 import threading
 
 import harness
 import kafka_cluster
 from harness import say
-from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, YESTERDAY, Driver, start_nodes, wait_until
+from kafka_source import ALL_TIME, HANG_GUARD_SECONDS, YESTERDAY, Driver, run_script, start_nodes, wait_until
 
 GUIDE = pathlib.Path(harness.ROOT) / "docs/guides/kafka-migration.md"
 TOPIC, PARTITIONS, APP, SOURCE = "requests", 2, "checkout", "shop"
@@ -225,16 +221,5 @@ def test_migration(directory, port):
         assert not guide.scripts, f"these blocks did not run: {guide.scripts}"
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--base-port", type=int, default=25350, help="first of the 40 ports that are used")
-    options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # Unwinding stops the servers.
-    # A failure leaves the directory, which has the logs.
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="hourmark-kafka-migration-"))
-    test_migration(directory, options.base_port)
-    shutil.rmtree(directory)
-
-
 if __name__ == "__main__":
-    main()
+    run_script(test_migration, __doc__, 25350)

@@ -157,6 +157,18 @@ def start_nodes(directory, port, kafka, *flags):
         yield Hourmark(cluster, kafka)
 
 
+def run_script(test, description, base_port):
+    """Parses the command line of a script that has one test, and calls it with a directory and a port."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--base-port", type=int, default=base_port, help="first of the 40 ports that are used")
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # Unwinding stops the servers.
+    # A failure leaves the directory, which has the logs.
+    directory = pathlib.Path(tempfile.mkdtemp(prefix=f"hourmark-{test.__name__}-"))
+    test(directory, options.base_port)
+    shutil.rmtree(directory)
+
+
 def check_codecs(hourmark, driver):
     driver.run("create", "codecs", 2)
     for codec in CODECS:

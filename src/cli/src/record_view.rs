@@ -29,6 +29,7 @@ pub fn fallbacks(reader: &str, counts: &RecordCounts) -> Vec<String> {
         (counts.record_time, "lack the time field, so their Kafka timestamp is the time"),
         (counts.no_route_field, "lack the named route field"),
         (counts.no_status_field, "lack the named status field"),
+        (counts.no_weight_field, "lack the named weight field"),
         (counts.before_since, "are left out by --since"),
     ];
     let found = kinds.into_iter().filter(|(count, _)| *count > 0);

@@ -27,6 +27,6 @@ pub use divergence::rewind;
 pub use fields::mapper;
 pub use preview::{Preview, preview};
 pub use reader::{PartitionProgress, Progress, Reader, StoredOffsets};
-pub use stops::{DIVERGED, HOW_TO_REPLACE};
+pub use stops::HOW_TO_REPLACE;
 pub use topic::{Position, Topic};
 pub use writer::Writer;

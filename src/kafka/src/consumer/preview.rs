@@ -59,8 +59,8 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
             });
             let (chunks, _permit) = decoded.await.map_err(|error| error.to_string())?;
             for chunk in chunks.map_err(|error| format!("cannot read partition {partition}: {error}"))? {
-                let oldest = preview.add(&chunk);
-                complete_from = complete_from.max(oldest.filter(|_| start == first && first > 0));
+                let newest = preview.add(&chunk);
+                complete_from = complete_from.max(newest.filter(|_| start == first && first > 0));
             }
         }
     }
@@ -80,21 +80,21 @@ pub async fn preview(writer: &Writer, mut topic: Topic, mapper: Mapper, position
 }
 
 impl Preview {
-    /// Returns the time of the chunk's first event.
+    /// Returns the time of the chunk's newest event, because the others may be late.
     fn add(&mut self, chunk: &Chunk) -> Option<EventTime> {
         self.counts += chunk.counts;
         let of_lines = chunk.rejections.listed.iter().map(|(line, reason)| chunk.rejections.message(*line, *reason));
         let of_values = chunk.values.unreadable().keys().map(|reason| reason.message().to_owned());
         self.records.extend(of_lines.chain(of_values).take(SHOWN_MAX).map(|why| format!("rejected: {why}")));
         self.records.truncate(SHOWN_MAX);
-        let mut first = None;
+        let mut newest = None;
         chunk.values.for_each_event(|event, route| {
-            first.get_or_insert(event.time);
+            newest = newest.max(Some(event.time));
             if self.records.len() < SHOWN_MAX {
                 self.records.push(describe(event, route));
             }
         });
-        first
+        newest
     }
 }
 

@@ -5,7 +5,7 @@ use super::offsets::Offsets;
 use super::topic::{Position, Topic};
 use crate::codec::FetchedPartition;
 use crate::records::{self, RecordBatch};
-use hourmark_model::format::SourceDefinition;
+use hourmark_model::format::{SourceDefinition, SourceMode};
 use std::ops::Range;
 
 /// The partitions whose missing offsets a message lists.
@@ -15,8 +15,7 @@ const GAPS_LISTED_MAX: usize = 10;
 pub const HOW_TO_REPLACE: &str = "remove the source and add it again (if the topic has records that were already counted, \
                                   erase their events first or use --from latest)";
 
-/// The start of each reason after which the stored offsets refer to other records.
-pub const DIVERGED: &str = "the topic has diverged from what was read";
+const DIVERGED: &str = SourceMode::DIVERGED;
 
 const HOW_TO_ACCEPT: &str = "run `hourmark source resume NAME --accept-loss`";
 

@@ -20,6 +20,7 @@ pub struct Mapper {
     /// The optional fields that the user has named.
     route: Option<Name>,
     status: Option<Name>,
+    weight: Option<Name>,
     /// A source leaves out earlier events.
     pub(crate) since: Option<EventTime>,
 }
@@ -41,6 +42,7 @@ impl Default for Mapper {
             time: Name::new(Field::Timestamp.name()),
             route: None,
             status: None,
+            weight: None,
             since: None,
         }
     }
@@ -82,12 +84,12 @@ impl Mapper {
             error.message.split_once(", but ").map_or(error.message.as_str(), |(_, why)| why).to_owned()
         })?;
         let [app, route, status] = [&app, &options.route, &options.status].map(|name| name.as_deref().map(Name::new));
-        Ok(Mapper { layout: plan.layout, app, time: Name::new(date), route, status, since: None })
+        Ok(Mapper { layout: plan.layout, app, time: Name::new(date), route, status, weight: None, since: None })
     }
 
     /// Also reads the weight of each event from this field, if one is given.
     pub fn with_weights(self, field: Option<&str>) -> Mapper {
-        Mapper { layout: self.layout.with_weights(field), ..self }
+        Mapper { layout: self.layout.with_weights(field), weight: field.map(Name::new), ..self }
     }
 
     pub(super) fn layout(&self) -> &Layout {
@@ -97,13 +99,15 @@ impl Mapper {
     /// Counts the named fields that an object lacks, and returns whether it has the app and the time.
     pub(super) fn check_fields(&self, object: &[u8], counts: &mut RecordCounts) -> [bool; 2] {
         let [b'{', inside @ .., b'}'] = object else { return [true; 2] };
-        let names = [self.app.as_ref(), Some(&self.time), self.route.as_ref(), self.status.as_ref()];
-        let [has_app, has_time, has_route, has_status] = match memchr::memchr2(b'{', b'\\', inside) {
+        let names =
+            [self.app.as_ref(), Some(&self.time), self.route.as_ref(), self.status.as_ref(), self.weight.as_ref()];
+        let [has_app, has_time, has_route, has_status, has_weight] = match memchr::memchr2(b'{', b'\\', inside) {
             None => names.map(|name| name.is_some_and(|name| name.is_in_flat(object))),
             Some(_) => has_paths(object, names.map(|name| Some(name?.path.as_str()))),
         };
         counts.no_route_field += u64::from(self.route.is_some() && !has_route);
         counts.no_status_field += u64::from(self.status.is_some() && !has_status);
+        counts.no_weight_field += u64::from(self.weight.is_some() && !has_weight);
         [has_app, has_time]
     }
 

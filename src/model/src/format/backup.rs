@@ -15,7 +15,7 @@
 
 use super::codec::{Error, Reader, put_varint};
 use super::rollup::{self, StoredRollup};
-use super::source::{SourceDefinitions, SourceId, SourceMode};
+use super::source::{SourceDefinitions, SourceId};
 use super::source_origin::TopicOffsets;
 use crate::domain::{AppId, Coverage, Hour, MINUTES, ProducerId, Route, TimeLimits};
 use bytes::Bytes;
@@ -275,7 +275,7 @@ impl SourceDefinitions {
             let id = source.id;
             let stored = |head: &PartitionHead| (head.partition, head.sources.get(&id).cloned().unwrap_or_default());
             source.continue_at(heads.iter().map(stored).collect());
-            source.mode = SourceMode::Paused;
+            source.mode.pause();
         }
         self
     }
@@ -287,7 +287,7 @@ mod tests {
     use crate::domain::EventTime;
     use crate::format::rollup::tests::{rollup_of, with_outcomes};
     use crate::format::source::tests::definitions;
-    use crate::format::{CountedOffsets, RestoreAction, RestoreId, RestoreStep, golden};
+    use crate::format::{CountedOffsets, RestoreAction, RestoreId, RestoreStep, SourceMode, golden};
 
     fn encode(period: Period, route: &str, rollups: &[(Hour, StoredRollup)]) -> Vec<RollupsRecord> {
         RollupsRecord::encode_all(period, &AppId::new("shop").unwrap(), Route::new(route).as_ref(), rollups)
@@ -373,5 +373,13 @@ mod tests {
         let twice = once.restored(&[head(0, &[(0, 15), (2, 8)])]);
         assert_eq!(twice.0["shop"].start, [(0, 15), (1, 300), (2, 8)].into());
         assert_eq!(twice.0["shop"].counted, [counted(0, 2, &[(0, 20)])]);
+    }
+
+    #[test]
+    fn a_restored_source_keeps_its_divergence() {
+        let mut sources = definitions();
+        let diverged = SourceMode::Stopped(format!("{}: it was recreated", SourceMode::DIVERGED));
+        sources.0.get_mut("shop").unwrap().mode = diverged.clone();
+        assert_eq!(sources.restored(&[]).0["shop"].mode, diverged);
     }
 }

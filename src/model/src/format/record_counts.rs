@@ -18,6 +18,8 @@ pub struct RecordCounts {
     pub no_route_field: u64,
     /// The records without the status field that the mapping names.
     pub no_status_field: u64,
+    /// The records without the weight field that the mapping names.
+    pub no_weight_field: u64,
     /// The records that were left out for being older than `since`.
     pub before_since: u64,
     /// The offsets whose records Kafka had removed by compaction. They are not part of `read`.
@@ -26,11 +28,11 @@ pub struct RecordCounts {
 
 impl RecordCounts {
     /// Returns each count with the name of its field.
-    pub fn named(mut self) -> [(&'static str, u64); 8] {
+    pub fn named(mut self) -> [(&'static str, u64); 9] {
         self.fields().map(|(name, count)| (name, *count))
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 8] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 9] {
         [
             ("read", &mut self.read),
             ("discarded", &mut self.discarded),
@@ -38,6 +40,7 @@ impl RecordCounts {
             ("record_time", &mut self.record_time),
             ("no_route_field", &mut self.no_route_field),
             ("no_status_field", &mut self.no_status_field),
+            ("no_weight_field", &mut self.no_weight_field),
             ("before_since", &mut self.before_since),
             ("compacted", &mut self.compacted),
         ]

@@ -151,6 +151,28 @@ impl SourceId {
     }
 }
 
+/// Not part of the stable interface.
+#[doc(hidden)]
+impl SourceMode {
+    /// The start of each reason after which the stored offsets refer to other records.
+    pub const DIVERGED: &str = "the topic has diverged from what was read";
+
+    /// Returns the reason if the source has stopped for a divergence.
+    pub fn divergence(&self) -> Option<&str> {
+        match self {
+            SourceMode::Stopped(reason) if reason.starts_with(SourceMode::DIVERGED) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// Keeps the source from running. A divergence stays, because a reader without origins may not notice it again.
+    pub fn pause(&mut self) {
+        if self.divergence().is_none() {
+            *self = SourceMode::Paused;
+        }
+    }
+}
+
 impl CountedOffsets {
     /// Returns whether the partition had this slot.
     pub fn has_slot(&self, slot: u16) -> bool {

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use hourmark_api::{
     SaslRequest, SourceChange, SourcePartition, SourceRequest, SourceResponse, SourceStart, SourceState, SourceStatus,
 };
-use hourmark_kafka::consumer::{self, DIVERGED, HOW_TO_REPLACE, Position, Topic, Writer};
+use hourmark_kafka::consumer::{self, HOW_TO_REPLACE, Position, Topic, Writer};
 use hourmark_model::format::{
     Brokers, LEVEL_FENCES, LEVEL_KAFKA, Origin, Sasl, SourceDefinition, SourceDefinitions, SourceFence, SourceId,
     SourceMode, TopicOffsets,
@@ -79,7 +79,7 @@ impl Manager {
     async fn pause(&self, name: &str, id: SourceId) -> Result<(u64, SourceDefinition), SourceError> {
         let paused = self.definitions.revise(|sources| {
             let source = find(sources, name, id)?;
-            source.mode = SourceMode::Paused;
+            source.mode.pause();
             Ok(source.clone())
         });
         let (revision, source) = paused.await?;
@@ -97,7 +97,7 @@ impl Manager {
     async fn remove(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
         self.pause(name, id).await?;
         let removed = self.definitions.change(|sources| {
-            if find(sources, name, id)?.mode != SourceMode::Paused {
+            if find(sources, name, id)?.mode == SourceMode::Active {
                 return Err(SourceError::Unavailable(format!("source {name} was resumed during its removal")));
             }
             sources.0.remove(name);
@@ -218,11 +218,9 @@ async fn look_up<T>(requests: impl Future<Output = Result<T, String>>) -> Result
 
 /// The reader would stop again, or skip records if it has stored no origins.
 fn check_not_diverged(name: &str, source: &SourceDefinition) -> Result<(), SourceError> {
-    match &source.mode {
-        SourceMode::Stopped(reason) if reason.starts_with(DIVERGED) => {
-            Err(SourceError::Kafka(format!("source {name} stays stopped, because {reason}")))
-        }
-        _ => Ok(()),
+    match source.mode.divergence() {
+        Some(reason) => Err(SourceError::Kafka(format!("source {name} stays stopped, because {reason}"))),
+        None => Ok(()),
     }
 }
 

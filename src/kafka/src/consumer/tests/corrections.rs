@@ -1,7 +1,7 @@
 //! Topics that change behind a reader, and the operator's corrections.
 
 use super::*;
-use crate::consumer::{DIVERGED, mapper, preview, rewind};
+use crate::consumer::{mapper, preview, rewind};
 use cluster_base::PartitionId;
 
 impl World {
@@ -65,7 +65,7 @@ async fn reused_offsets_stop_the_reader_until_the_loss_is_accepted() {
             world.produce(40..end);
         };
         let (reason, ()) = timeout(PATIENCE, futures::future::join(reader.run(), story)).await.unwrap();
-        assert!(reason.starts_with(DIVERGED) && reason.contains("--accept-loss"), "{reason}");
+        assert!(reason.starts_with(SourceMode::DIVERGED) && reason.contains("--accept-loss"), "{reason}");
         world.produce(end..120);
         assert_eq!(world.reason_to_stop().await, reason, "after the topic has grown");
         world.restore();
@@ -168,4 +168,21 @@ async fn a_preview_of_a_replay_warns_of_an_emptied_partition() {
     let mapper = mapper(&[("since".into(), "2026-11-22T11".into())].into(), &[]).unwrap();
     let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
     assert!(found.warnings.concat().contains("all records of partition 0"), "{found:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_event_does_not_hide_that_a_replay_is_incomplete() {
+    let world = World::new(1);
+    world.produce(0..10);
+    let late = r#"{"app_id":"a","timestamp":"2026-11-22T09:00:00Z","response_time_ms":99}"#;
+    world.partition(0, |partition| {
+        partition.log_start = 10;
+        partition.append(0, -1, None, &[late.into()]);
+    });
+    world.produce(10..20);
+    let fields = [("since".into(), "2026-11-22T10".into()), ("weight_field".into(), "wieght".into())].into();
+    let mapper = mapper(&fields, &[]).unwrap();
+    let found = preview(&world.writer, world.open().await.unwrap(), mapper, Position::Earliest).await.unwrap();
+    assert!(found.warnings.concat().contains("may be incomplete"), "{found:?}");
+    assert_eq!(found.counts.no_weight_field, 5);
 }

@@ -95,7 +95,13 @@ impl Manager {
         if reader.is_some_and(|(_, progress)| progress.is_running && progress.lag() == Some(0)) {
             return Ok(());
         }
-        Err(SourceError::Unavailable(format!("source {name} must keep --since {since} until it runs with a lag of 0")))
+        let why = format!("source {name} must keep --since {since} until it runs with a lag of 0");
+        // Only an active source catches up while the client retries.
+        Err(if old.mode == SourceMode::Active {
+            SourceError::Unavailable(why)
+        } else {
+            SourceError::Exists(format!("{why}; resume it first"))
+        })
     }
 
     /// `paused`: the revision that has paused the source.
