@@ -385,9 +385,10 @@ fn a_restore_says_what_is_damaged_has_expired_or_was_not_loaded() {
     [old, new].into_iter().for_each(Node::wait_for_breakdowns);
     let directory = original.directory.path().join("backup");
     let target = directory.to_str().unwrap();
+    run(old, "", 3, &["backup", target, "--list"]);
+    run(old, "", 3, &["backup", target, "--prune", "--keep", "1"]);
     for (app, days) in [("lost", 30), ("expired", 20), ("kept", 10)] {
-        let event =
-            json!({"app_id": app, "timestamp": Timestamp::now().as_second() - days * 86_400, "response_time_ms": 1});
+        let event = json!({"app_id": app, "timestamp": Timestamp::now().as_second() - days * 86_400, "response_time_ms": 1, "route": "/"});
         old.post_surely(app, 0, &event.to_string());
         run(old, "", 0, &["backup", target]);
     }
@@ -415,6 +416,14 @@ fn a_restore_says_what_is_damaged_has_expired_or_was_not_loaded() {
         assert!(summary.contains(part), "{summary}");
     }
     assert_eq!(query(new, "", "/v1/settings")["retention"], "15d");
+    let copy = restored.directory.path().join("backup");
+    let written: Value = serde_json::from_str(&run(new, "", 0, &["backup", copy.to_str().unwrap()])).unwrap();
+    let listed =
+        fs::read_to_string(copy.join(format!("backups/{}.json", written["backup"].as_str().unwrap()))).unwrap();
+    assert!(listed.contains(r#""kept""#) && !listed.contains(r#""lost""#), "{listed}");
     run(new, "", 0, &["erase", "kept", "--yes"]);
     assert!(run(new, "", 1, &command).contains("nothing has changed"));
+
+    fs::remove_dir_all(directory.join("chunks")).unwrap();
+    assert!(run(new, "", 1, &command).contains("the backup is damaged"), "no event is intact");
 }

@@ -1,12 +1,13 @@
-//! Lists the backups of a target, and chooses one.
+//! Lists the backups of a target, chooses one, and reads its files.
 
+use crate::chunk::ChunkReference;
 use crate::error::Error;
 use crate::manifest::Manifest;
 use crate::name;
 use crate::run::{Context, TRANSFERS_MAX};
 use bytes::Bytes;
 use futures::future::try_join_all;
-use hourmark_model::format::RestoreId;
+use hourmark_model::format::{Record, RestoreId};
 use std::collections::BTreeMap;
 
 /// The most backups that an error lists.
@@ -21,6 +22,12 @@ pub async fn list(context: &Context) -> Result<Vec<String>, Error> {
 pub async fn read_manifest(context: &Context, name: &str) -> Result<(Manifest, RestoreId), Error> {
     let path = name::manifest_path(name);
     Manifest::decode(&path, &require(context, &path).await?)
+}
+
+/// Reads and checks a chunk.
+pub async fn read_records(context: &Context, chunk: ChunkReference) -> Result<Vec<Record>, Error> {
+    let file = require(context, &chunk.path()).await?;
+    context.tasks.blocking(move || chunk.decode(&file)).await
 }
 
 /// Reads a file of a backup.

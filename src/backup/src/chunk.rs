@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::hash::Sha256;
 use crate::target::CHUNKS;
 use bytes::Bytes;
-use hourmark_model::format::{Record, codec};
+use hourmark_model::format::{self, Record, codec};
 use serde::{Deserialize, Serialize};
 
 const LAYOUT: &str = "backup chunk";
@@ -59,6 +59,11 @@ impl ChunkReference {
         format!("{CHUNKS}/{}", self.sha256)
     }
 
+    /// Returns the error for content that matches its hash, but is invalid.
+    pub(crate) fn unreadable(&self, error: &format::Error) -> Error {
+        Error::Damaged { path: self.path(), problem: format!("cannot be read: {error}") }
+    }
+
     /// Checks the chunk's file, and returns its content.
     pub(crate) fn content(&self, file: &[u8]) -> Result<Vec<u8>, Error> {
         let content = zstd::bulk::decompress(file, self.bytes.min(BYTES_MAX)).ok();
@@ -71,7 +76,7 @@ impl ChunkReference {
         let damaged = |problem: String| Error::Damaged { path: self.path(), problem };
         let content = self.content(file)?;
         let records = codec::open(LAYOUT, VERSION, &content).and_then(codec::Reader::last_value::<Vec<Record>>);
-        let records = records.map_err(|error| damaged(format!("cannot be read: {error}")))?;
+        let records = records.map_err(|error| self.unreadable(&error))?;
         if records.len() as u64 != self.records {
             return Err(damaged(format!("has {} records instead of {}", records.len(), self.records)));
         }

@@ -23,6 +23,7 @@ mod inventory;
 mod lock;
 pub mod manifest;
 mod name;
+mod orphans;
 pub mod protocol;
 mod prune;
 mod restore;

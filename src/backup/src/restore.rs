@@ -3,18 +3,17 @@
 //! Records are numbered through the chunks of the manifest. Each partition knows the number that it has reached, so a restore keeps no
 //! state of its own, and a repeated one continues there.
 
-use crate::catalog::require;
-use crate::chunk::ChunkReference;
+use crate::catalog::read_records;
 use crate::cluster::{Destination, PartitionStatus, Plan};
 use crate::error::Error;
-use crate::manifest::Manifest;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
+use crate::verify::Inspection;
 use cluster_base::PartitionId;
 use futures::channel::mpsc::{self, Receiver, Sender};
 use futures::future::{try_join, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _};
-use hourmark_model::format::{Record, RestoreAction, RestoreId, RestorePhase, RestoreStep};
+use hourmark_model::format::{Record, RestoreAction, RestorePhase, RestoreStep};
 use std::ops::Range;
 use tokio::sync::Semaphore;
 
@@ -44,18 +43,13 @@ pub enum Loaded {
 }
 
 /// Restores a backup that was verified or inspected.
-pub async fn restore(
-    context: &Context,
-    manifest: &Manifest,
-    id: RestoreId,
-    destination: &dyn Destination,
-) -> Result<Loaded, Error> {
-    let plan = manifest.plan(id);
+pub async fn restore(context: &Context, backup: &Inspection, destination: &dyn Destination) -> Result<Loaded, Error> {
+    let plan = backup.intact.plan(backup.id);
     let steps = Steps { context, destination, plan: &plan, in_flight: Semaphore::new(STEPS_MAX) };
     let mut previous = Vec::new();
     loop {
         let statuses = context.call(|| destination.begin(&plan)).await?;
-        if statuses.iter().all(|status| status.phase == RestorePhase::Restored(id)) {
+        if statuses.iter().all(|status| status.phase == RestorePhase::Restored(plan.id)) {
             return Ok(Loaded::Earlier);
         }
         if statuses == previous {
@@ -64,7 +58,7 @@ pub async fn restore(
                     .to_owned(),
             ));
         }
-        match steps.send_all(manifest, &statuses).await {
+        match steps.send_all(backup, &statuses).await {
             Ok(()) => break,
             Err(Stop::Failed(error)) => return Err(error),
             Err(Stop::Overtaken) => previous = statuses,
@@ -93,7 +87,7 @@ struct Share {
 }
 
 impl Steps<'_> {
-    async fn send_all(&self, manifest: &Manifest, statuses: &[PartitionStatus]) -> Result<(), Stop> {
+    async fn send_all(&self, backup: &Inspection, statuses: &[PartitionStatus]) -> Result<(), Stop> {
         let mut shares = Vec::new();
         let senders = FuturesUnordered::new();
         for (partition, status) in (0..=u16::MAX).zip(statuses) {
@@ -106,7 +100,7 @@ impl Steps<'_> {
             shares.push(Share { start, records: Vec::new(), bytes: 0, bytes_max: status.step_bytes_max, queue });
             senders.push(self.send(PartitionId(partition), queued));
         }
-        let distributed = distribute(self.context, manifest, shares).map(|result| result.map_err(Stop::Failed));
+        let distributed = distribute(self.context, backup, shares).map(|result| result.map_err(Stop::Failed));
         try_join(senders.try_collect::<Vec<()>>().boxed(), distributed.boxed()).await?;
         Ok(())
     }
@@ -127,7 +121,8 @@ impl Steps<'_> {
 }
 
 /// Reads the chunks that some partition lacks, and queues the steps. `shares`: one for each partition, at least one.
-async fn distribute(context: &Context, manifest: &Manifest, mut shares: Vec<Share>) -> Result<(), Error> {
+async fn distribute(context: &Context, backup: &Inspection, mut shares: Vec<Share>) -> Result<(), Error> {
+    let manifest = &backup.intact;
     let lowest = shares.iter().map(|share| share.start).min().unwrap_or(0);
     let mut progress = Progress { stage: Stage::Restoring, bytes: 0, bytes_total: Some(manifest.bytes()) };
     let mut number = 0;
@@ -138,15 +133,19 @@ async fn distribute(context: &Context, manifest: &Manifest, mut shares: Vec<Shar
     }
     progress.advance(&manifest.chunks[..skipped]);
     for batch in manifest.chunks[skipped..].chunks(TRANSFERS_MAX) {
-        let reads: Vec<_> = batch.iter().map(|chunk| read(context, *chunk)).collect();
+        let reads: Vec<_> = batch.iter().map(|chunk| read_records(context, *chunk)).collect();
         let records: Vec<Record> = try_join_all(reads).await?.into_iter().flatten().collect();
         for record in records {
-            if let Some(slot) = record.slot() {
-                let partition = usize::from(slot) % shares.len();
-                shares[partition].add(number, record).await;
-            } else {
-                for share in &mut shares {
-                    share.add(number, record.clone()).await;
+            match record.slot() {
+                _ if backup.orphans.contains(&number) => {}
+                Some(slot) => {
+                    let partition = usize::from(slot) % shares.len();
+                    shares[partition].add(number, record).await;
+                }
+                None => {
+                    for share in &mut shares {
+                        share.add(number, record.clone()).await;
+                    }
                 }
             }
             number += 1;
@@ -158,11 +157,6 @@ async fn distribute(context: &Context, manifest: &Manifest, mut shares: Vec<Shar
         share.end_step(number).await;
     }
     Ok(())
-}
-
-async fn read(context: &Context, chunk: ChunkReference) -> Result<Vec<Record>, Error> {
-    let file = require(context, &chunk.path()).await?;
-    context.tasks.blocking(move || chunk.decode(&file)).await
 }
 
 impl Share {

@@ -65,9 +65,9 @@ fn assert_restored(fresh: &Fresh, original: &Original) {
 }
 
 async fn restore(context: &Context, name: Option<&str>, fresh: &Fresh) -> Result<Manifest, Error> {
-    let (manifest, id) = verify(context, name).await?;
-    crate::restore(context, &manifest, id, fresh).await?;
-    Ok(manifest)
+    let backup = verify(context, name).await?;
+    crate::restore(context, &backup, fresh).await?;
+    Ok(backup.intact)
 }
 
 async fn prune(context: &Context, cluster_id: &str, keep: NonZeroUsize) -> Result<Pruned, Error> {
@@ -389,8 +389,39 @@ async fn all_damage_is_described_and_exactly_the_other_records_can_be_restored()
         assert_ne!(found.id, id);
         let fresh = Fresh::new(2);
         for expected in [Loaded::Now, Loaded::Earlier] {
-            assert_eq!(crate::restore(&context, &found.intact, found.id, &fresh).await.unwrap(), expected);
+            assert_eq!(crate::restore(&context, &found, &fresh).await.unwrap(), expected);
             assert_restored(&fresh, &original);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn routes_and_minutes_are_restored_only_with_their_hours() {
+    let app = AppId::new("app-0").unwrap();
+    let route = hourmark_model::domain::Route::new("/reset/alice");
+    let details = |hour: u32| {
+        [(Period::RouteHours(Hour(hour).day()), hour), (Period::Minutes(Hour(hour)), 7)]
+            .map(|(period, window)| {
+                RollupsRecord::encode_all(period, &app, route.as_ref(), &[(Hour(window), rollup(0, hour))])
+            })
+            .concat()
+            .into_iter()
+            .map(Record::Rollups)
+    };
+    let mut original = original(1, 0..144);
+    let partition = usize::from(app.slot() % 3);
+    original.partitions[partition].extend([47, 48, 95, 96].into_iter().flat_map(details));
+    let (memory, context) = Memory::create();
+    let name = back_up(&context, &original).await.unwrap().manifest.name;
+    let (manifest, id) = read_manifest(&context, &name).await.unwrap();
+    let is_lost = |record: &Record| matches!(record, Record::Rollups(record) if (48..96).contains(&record.period.hours().start.0));
+    let hours = original.partitions[partition].iter().find(|record| is_lost(record)).unwrap();
+    memory.remove(&Chunk::new(std::slice::from_ref(hours)).reference.path()).unwrap();
+
+    let found = inspect(&context, &manifest, id, Default::default()).await.unwrap();
+    assert_eq!(found.intact.totals.rollups, 96 + 4);
+    let fresh = Fresh::new(2);
+    crate::restore(&context, &found, &fresh).await.unwrap();
+    original.partitions[partition].retain(|record| !is_lost(record));
+    assert_restored(&fresh, &original);
 }

@@ -5,19 +5,22 @@ use crate::chunk::ChunkReference;
 use crate::error::Error;
 use crate::inventory::Inventory;
 use crate::manifest::Manifest;
-use crate::name;
 use crate::run::{Context, Progress, Stage, TRANSFERS_MAX};
+use crate::{name, orphans};
 use futures::future::join_all;
 use hourmark_model::domain::Expiry;
 use hourmark_model::format::{self, Period, Record, RecordTotals, RestoreId, RollupsRecord};
 use hourmark_model::segment;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What can be restored of a backup.
 #[derive(Debug)]
 pub struct Inspection {
-    /// The manifest without the damaged chunks.
+    /// The manifest without the damaged chunks. Its totals also leave out the orphans.
     pub intact: Manifest,
+    /// The numbers of the records that are skipped as [orphans].
+    pub(crate) orphans: BTreeSet<u64>,
     /// The ID under which `intact` is restored. It depends on the damage, because skipped chunks change the numbers of records.
     pub id: RestoreId,
     /// The path of each damaged chunk, and words that continue it with the problem and the contents.
@@ -37,14 +40,14 @@ impl Inspection {
     }
 }
 
-/// Checks that a backup is complete and undamaged, and returns its manifest and the ID under which it is restored.
+/// Checks that a backup is complete and undamaged.
 ///
 /// Without a name, it checks the newest backup. If that one is damaged, using an older one is the user's decision.
-pub async fn verify(context: &Context, name: Option<&str>) -> Result<(Manifest, RestoreId), Error> {
+pub async fn verify(context: &Context, name: Option<&str>) -> Result<Inspection, Error> {
     let (manifest, id) = read_manifest(context, &choose(context, name).await?).await?;
     let inspection = inspect(context, &manifest, id, Expiry::default()).await?;
     inspection.require_whole()?;
-    Ok((manifest, id))
+    Ok(inspection)
 }
 
 /// Decodes all chunks of a backup. Only damage to the manifest is an error.
@@ -67,17 +70,20 @@ pub async fn inspect(
         inventory: Inventory::default(),
         ..manifest.clone()
     };
-    let mut found = Inspection { intact, id, damage: Vec::new(), events_missing: 0, events_expired: 0 };
+    let mut found =
+        Inspection { intact, orphans: BTreeSet::new(), id, damage: Vec::new(), events_missing: 0, events_expired: 0 };
     let mut progress = Progress { stage: Stage::Verifying, bytes: 0, bytes_total: Some(manifest.bytes()) };
     let expiry = Arc::new(expiry);
+    let mut periods = Vec::new();
     for batch in manifest.chunks.chunks(TRANSFERS_MAX) {
         let counts: Vec<_> = batch.iter().map(|chunk| count_chunk(context, *chunk, expiry.clone())).collect();
         for (counted, chunk) in join_all(counts).await.into_iter().zip(batch) {
             match counted {
-                Ok((totals, expired)) => {
+                Ok(Counted { period, totals, expired }) => {
+                    periods.push(period);
                     found.intact.chunks.push(*chunk);
                     found.intact.totals += totals;
-                    found.events_expired = found.events_expired.saturating_add(expired);
+                    found.events_expired = found.events_expired.saturating_add(expired.events);
                 }
                 Err(Error::Damaged { path, problem }) => {
                     let contents = manifest.inventory.describe(found.intact.chunks.len() + found.damage.len());
@@ -94,6 +100,13 @@ pub async fn inspect(
         found.events_missing = manifest.totals.events.saturating_sub(found.intact.totals.events);
     } else if found.intact.totals != manifest.totals {
         return Err(damaged("has other totals than its chunks"));
+    } else {
+        found.intact.inventory = manifest.inventory.clone();
+    }
+    if found.events_missing > 0 {
+        let orphans = orphans::find(context, &found.intact.chunks, &periods).await?;
+        found.intact.totals.rollups -= orphans.rollups;
+        found.orphans = orphans.numbers;
     }
     Ok(found)
 }
@@ -104,24 +117,28 @@ pub async fn check_chunk(context: &Context, chunk: ChunkReference) -> Result<(),
     context.tasks.blocking(move || chunk.content(&file).map(drop)).await
 }
 
-/// Returns the totals of a chunk, and the number of its events that have expired.
-async fn count_chunk(
-    context: &Context,
-    chunk: ChunkReference,
-    expiry: Arc<Expiry>,
-) -> Result<(RecordTotals, u64), Error> {
+/// What an intact chunk has.
+#[derive(Default)]
+struct Counted {
+    /// `None` for remembered requests.
+    period: Option<Period>,
+    totals: RecordTotals,
+    expired: RecordTotals,
+}
+
+async fn count_chunk(context: &Context, chunk: ChunkReference, expiry: Arc<Expiry>) -> Result<Counted, Error> {
     let file = require(context, &chunk.path()).await?;
     let count = move || {
-        let damaged = |error| Error::Damaged { path: chunk.path(), problem: format!("cannot be read: {error}") };
-        let mut totals = RecordTotals::default();
-        let mut expired = RecordTotals::default();
+        let damaged = |error| chunk.unreadable(&error);
+        let mut counted = Counted::default();
         for record in chunk.decode(&file)? {
             if let Record::Rollups(record) = record {
-                totals += segment::record_totals(&record).map_err(damaged)?;
-                expired += expired_hours(&record, &expiry).map_err(damaged)?;
+                counted.period = Some(record.period);
+                counted.totals += segment::record_totals(&record).map_err(damaged)?;
+                counted.expired += expired_hours(&record, &expiry).map_err(damaged)?;
             }
         }
-        Ok((totals, expired.events))
+        Ok(counted)
     };
     context.tasks.blocking(count).await
 }

@@ -2,7 +2,7 @@
 
 use super::failure;
 use super::summary::Summary;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Exit, Failure, Outcome};
 use crate::output::{self, Format, json};
 use crate::process::tell;
 use hourmark_backup::{Context, Error, Pruned, read_manifest};
@@ -26,11 +26,21 @@ pub async fn prune(context: &Context, keep: NonZeroUsize) -> Outcome {
     clusters.extend(clusters.is_empty().then(String::new));
     for cluster in clusters {
         let pruned = hourmark_backup::prune(context, &cluster, keep, &BTreeSet::new()).await;
-        let Pruned { backups_deleted, chunks_deleted, warning } = pruned.map_err(failure)?;
+        let Pruned { backups_deleted, chunks_deleted, warning } = pruned.map_err(prune_failure)?;
         warning.iter().for_each(|warning| tell(format_args!("warning: {warning}")));
-        tell(format_args!("deleted {backups_deleted} backups and {chunks_deleted} chunks"));
+        tell(format_args!("backups deleted: {backups_deleted}, chunks deleted: {chunks_deleted}"));
     }
     Ok(())
+}
+
+fn prune_failure(error: Error) -> Failure {
+    match error {
+        Error::Damaged { .. } => Failure::new(
+            Exit::Failed,
+            format!("{error}\nThe older backups are kept until the newest is intact. Take a new backup."),
+        ),
+        other => failure(other),
+    }
 }
 
 async fn summaries(context: &Context) -> Result<Vec<Summary>, Failure> {

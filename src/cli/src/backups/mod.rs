@@ -78,6 +78,14 @@ impl Storage {
     }
 }
 
+/// Fails for a directory that does not exist, which would look like a target without backups.
+pub fn require_existing(target: &Path) -> Result<(), Failure> {
+    if Location::parse(target) == Ok(Location::Directory) && target.try_exists().is_ok_and(|exists| !exists) {
+        return Err(Failure::new(Exit::NotFound, format!("the directory {} does not exist", target.display())));
+    }
+    Ok(())
+}
+
 /// Creates the context of a procedure. It shows progress on stderr until it is dropped.
 pub fn context(target: Arc<dyn Target>, retry_for: Duration) -> Context {
     let meter = Mutex::new(Meter::default());

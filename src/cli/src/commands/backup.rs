@@ -78,6 +78,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 async fn execute(arguments: &Arguments) -> Outcome {
+    if arguments.list || arguments.prune {
+        backups::require_existing(&arguments.target)?;
+    }
     if arguments.list {
         let context = backups::context(arguments.storage.open(&arguments.target)?, arguments.timeout);
         return backups::list(&context, arguments.output.format()).await;

@@ -81,10 +81,12 @@ async fn execute(arguments: &Arguments) -> Outcome {
         () = signals.next() => Err(unfinished(Failure::new(Exit::Failed, "the restore was interrupted"), &name)),
     };
     drop(context);
-    let (inspection, loaded) = restored?;
+    let (mut inspection, loaded) = restored?;
     let manifest = &inspection.intact;
     if loaded == Loaded::Earlier {
         check_nothing_erased(arguments, manifest).await?;
+        // The cluster keeps the retention of the first restore.
+        inspection.events_expired = 0;
     }
     let mut summary = Summary::of(manifest);
     summary.warnings.extend(losses(&inspection));
@@ -128,7 +130,7 @@ async fn check_and_restore(
              immediately; pass a longer --retention, or --retention forever"
         )));
     }
-    let loaded = restore(context, &inspection.intact, inspection.id, &cluster.remote).await?;
+    let loaded = restore(context, &inspection, &cluster.remote).await?;
     Ok((inspection, loaded))
 }
 
@@ -152,7 +154,10 @@ async fn check_nothing_erased(arguments: &Arguments, manifest: &Manifest) -> Out
 fn losses(Inspection { damage, events_missing, events_expired, .. }: &Inspection) -> Vec<String> {
     let mut warnings = Vec::from_iter(damage.iter().map(|(path, problem)| format!("skipped {path}, which {problem}")));
     if *events_missing > 0 {
-        warnings.push(format!("{events_missing} events are missing from the hours of their apps"));
+        warnings.push(format!(
+            "{events_missing} events are missing from the hours of their apps, so the minutes of these hours and \
+             the routes on their UTC days were skipped too"
+        ));
     }
     if *events_expired > 0 {
         warnings.push(format!(

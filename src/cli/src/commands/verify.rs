@@ -133,7 +133,7 @@ async fn verify_backup(arguments: &Arguments, target: &Path) -> Outcome {
     let context = backups::context(arguments.storage.open(target)?, arguments.timeout);
     let verified = hourmark_backup::verify(&context, arguments.backup.as_deref()).await;
     drop(context);
-    let (manifest, _) = verified.map_err(backups::failure)?;
+    let manifest = verified.map_err(backups::failure)?.intact;
     Summary::of(&manifest).print(arguments.output.format())?;
     tell(format_args!("backup {} is complete and undamaged", manifest.name));
     Ok(())

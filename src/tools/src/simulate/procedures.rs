@@ -87,8 +87,8 @@ async fn run(
             return Ok(());
         }
         Procedure::Restore => {
-            let (manifest, id) = hourmark_backup::verify(&context, Some(last_backup().name.as_str())).await?;
-            hourmark_backup::restore(&context, &manifest, id, &remote).await?;
+            let backup = hourmark_backup::verify(&context, Some(last_backup().name.as_str())).await?;
+            hourmark_backup::restore(&context, &backup, &remote).await?;
             return Ok(());
         }
     };
