@@ -1,4 +1,4 @@
-//! Checks that the simulator finds planted bugs, and nothing without one. `docs/internals/simulation.md` has the table of them.
+//! Checks that the simulator finds planted bugs, and nothing without one.
 //!
 //! `planted_seeds.json` stores a seed that finds each bug, so a bug normally costs one run. A change to the product or the
 //! simulator can move a finding to another seed. The test then searches for a new seed, and stores it if `UPDATE` is set.

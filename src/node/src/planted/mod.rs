@@ -2,7 +2,7 @@
 //!
 //! Most bugs replace a part where `node` connects it, so that the part itself has no code for them. Those within `cluster`
 //! and the list of segments ask [`has`] where they are, as does `no-read-barrier` in `src/node/src/reads.rs`. `HOURMARK_PLANT` names the bug of a process.
-//! `docs/internals/simulation.md` lists which invariant finds which bug, and `tests/sim/planted_bugs.rs` proves it.
+//! `tests/sim/planted_bugs.rs` lists which invariant finds which bug, and proves it.
 
 mod append;
 mod disk;
