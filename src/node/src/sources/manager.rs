@@ -95,9 +95,9 @@ impl Manager {
 
     /// The definition goes last, so that a command that fails can be repeated.
     async fn remove(&self, name: &str, id: SourceId) -> Result<(), SourceError> {
-        self.pause(name, id).await?;
+        let (_, paused) = self.pause(name, id).await?;
         let removed = self.definitions.change(|sources| {
-            if find(sources, name, id)?.mode == SourceMode::Active {
+            if find(sources, name, id)?.mode != paused.mode {
                 return Err(SourceError::Unavailable(format!("source {name} was resumed during its removal")));
             }
             sources.0.remove(name);
