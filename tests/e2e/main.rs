@@ -12,6 +12,7 @@ mod dev;
 mod erase;
 mod exit_codes;
 mod files;
+mod http_reference;
 mod kafka_producers;
 mod keys;
 mod logs;

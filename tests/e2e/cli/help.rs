@@ -1,8 +1,8 @@
 //! The help of every command, which is also the page `docs/reference/commands.md`.
 
 use super::hourmark_in;
+use crate::support::assert_generated;
 use std::fmt::Write as _;
-use std::path::Path;
 
 const HEADER: &str = "# Commands
 
@@ -45,11 +45,7 @@ async fn the_command_reference_is_the_help() {
         write!(page, "\n## {command}\n\n```text\n{}\n```\n", lines.join("\n")).unwrap();
     }
     assert!(page.contains("## hourmark key create") && page.contains("## hourmark man"), "commands are missing");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/commands.md");
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, &page).unwrap();
-    }
-    assert_eq!(page, std::fs::read_to_string(&path).unwrap(), "run with UPDATE=1 to rewrite {}", path.display());
+    assert_generated("docs/reference/commands.md", &page);
 }
 
 #[tokio::test]

@@ -388,3 +388,12 @@ pub fn serve(routes: axum::Router) -> String {
     });
     address
 }
+
+/// Asserts that a generated page of the manual is current. If `UPDATE` is set, rewrites the page first.
+pub fn assert_generated(file: &str, page: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, page).unwrap();
+    }
+    assert_eq!(page, std::fs::read_to_string(&path).unwrap(), "run with UPDATE=1 to rewrite {file}");
+}
