@@ -18,8 +18,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A replicated database for response times
 ///
-/// Services send one event per request to any node. Hourmark reports the exact count, average, minimum and maximum for each app and
-/// UTC hour, and any percentile within 1%.
+/// Services send one event per request to any node. Hourmark reports the exact count, errors, average, minimum and maximum for each
+/// app and route, by UTC hour and minute, and any percentile within 1%.
 #[derive(Debug, Parser)]
 #[command(name = "hourmark", version, after_help = EXAMPLES, max_term_width = 100)]
 struct Arguments {
