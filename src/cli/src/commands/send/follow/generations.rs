@@ -205,18 +205,14 @@ impl Generations {
         name == Name::Rotated || (name != Name::Other && self.all.iter_mut().any(shows_it))
     }
 
-    /// If rotation gives similar names, a file with another pattern may have lines of the log too: `app.log.Tue` after `app.log.Mon`.
+    /// A new file with a similar name may have lines of the log. An import would count them twice if the name is recognized later.
     fn report_unread(&mut self, unread: &mut LogFile) {
         let Name::Similar(pattern) = unread.name else { return };
-        let mut files = self.all.iter().filter_map(|generation| generation.file.as_ref());
-        if files.any(|file| matches!(file.name, Name::Similar(_)))
-            && !self.reported_patterns.contains(&pattern)
-            && !self.is_known(unread)
-        {
+        if !self.reported_patterns.contains(&pattern) && !self.is_known(unread) {
             self.reported_patterns.insert(pattern);
             tell(format_args!(
-                "warning: {} and names that differ from it only in digits are not read; if they are rotated files of {}, \
-                 import them with `hourmark send`, and rotate to names with a number or a time",
+                "warning: {} and names that differ from it only in digits are not read; if they are rotated files, \
+                 rename each to {}.NUMBER, as text, gzip or zstd, and this command reads them",
                 unread.path.display(),
                 self.log.display()
             ));
@@ -248,6 +244,9 @@ impl Generations {
                 if !is_rotated || self.is_known(&mut file) {
                     self.untracked.extend((!is_empty).then_some((file.inode, since)));
                     continue;
+                }
+                if file.name != Name::Rotated {
+                    tell(format_args!("reading {} as a rotated file of {}", file.path.display(), self.log.display()));
                 }
             }
             self.all.push(Generation::new(Track::of(&file), Some(file)));
@@ -306,21 +305,35 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_missed_file_whose_suffix_varies_in_letters_is_reported() {
-        for names in
-            [["app.log.Mon", "app.log.Tue"], ["app-3fa9.log", "app-b07c.log"], ["app.log-31Jan", "app.log-01Feb"]]
-        {
+        for names in [
+            ["app.log.Mon", "app.log.Tue"],
+            ["app-3fa9.log", "app-b07c.log"],
+            ["app.log-31Jan", "app.log-01Feb"],
+            ["app.log.1", "app.log.bak"],
+            ["app.log.1", "app.log.2.xz"],
+            ["app-2026-12-29.log", "app-2026-12-29 (1).log"],
+        ] {
             assert_eq!(after_outage(names, &[]).await.reported_patterns.len(), 1, "{names:?}");
         }
         assert!(after_outage(["app.log.1", "app.log.2"], &["app-errors.log"]).await.reported_patterns.is_empty());
     }
 
-    /// Reads a line of `app.log`, which is then rotated to both names before the next survey.
+    #[tokio::test(start_paused = true)]
+    async fn a_growing_neighbor_is_not_read_although_its_name_fits_the_rotation() {
+        let generations = after_outage(["app-1.log", "app-2.log"], &["app-8080.log", "app-192.168.1.10.log"]).await;
+        assert_eq!(generations.all.len(), 3);
+    }
+
+    /// Reads a line of `app.log`, which is then rotated to both names before the next survey. Meanwhile the neighbors grow.
     async fn after_outage(names: [&str; 2], neighbors: &[&str]) -> Generations {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         std::fs::create_dir(path("old")).unwrap();
         std::fs::write(path("app.log"), "first\n").unwrap();
-        let mut generations = Generations::new(path("app.log"), History::default(), &[]);
+        for name in neighbors {
+            std::fs::write(path(name), "another log\n").unwrap();
+        }
+        let mut generations = Generations::new(path("app.log"), History::of(&path("app.log")).unwrap(), &[]);
         generations.survey().unwrap();
         generations.all[0].track.advance(b"first\n");
         generations.all[0].track.has_events = true;
@@ -329,7 +342,7 @@ mod tests {
             std::fs::write(path("app.log"), format!("after {name}\n")).unwrap();
         }
         for name in neighbors {
-            std::fs::write(path(name), "another log\n").unwrap();
+            std::fs::write(path(name), "another log\nthat grows\n").unwrap();
         }
         for _ in 0..2 {
             generations.survey().unwrap();

@@ -8,10 +8,13 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// What Caddy appends to the time in the name of a rotated file.
 const REASONS: [&str; 3] = ["-size", "-time", "-manual"];
+
+/// The length of the start by which a file of the history is recognized.
+const HEAD_BYTES: usize = 64 << 10;
 
 /// An open file.
 pub struct LogFile {
@@ -119,7 +122,8 @@ fn siblings(log: &Path) -> io::Result<Vec<(PathBuf, Metadata, Name)>> {
 pub struct History {
     /// When the newest was last changed, in ns since 1970.
     until: i128,
-    /// Hashes of their first bytes: one that is compressed or copied later gets a new time.
+    /// Hashes of their first bytes: one that is compressed or copied later gets a new time. A file with a [similar](Name::Similar) name
+    /// may be another log that grows, so it also has the last of its [`prefix_hashes`] here.
     heads: Vec<u64>,
 }
 
@@ -129,20 +133,30 @@ impl History {
         let mut history = History::default();
         for (path, file, name) in siblings(log)?.into_iter().filter(|(.., name)| *name != Name::Other) {
             history.until = history.until.max(if name == Name::Rotated { changed_at(&file) } else { 0 });
-            history.heads.extend(LogFile::open(path, false).ok().and_then(|mut file| History::head(&mut file)));
+            let Ok(bytes) = LogFile::open(path, false).and_then(|mut file| file.bytes(0, HEAD_BYTES)) else { continue };
+            history.heads.push(xxh3_64(&bytes));
+            if name != Name::Rotated {
+                history.heads.extend(prefix_hashes(file.ino(), &bytes).last());
+            }
         }
         Ok(history)
     }
 
-    fn head(file: &mut LogFile) -> Option<u64> {
-        const HEAD_BYTES: usize = 64 << 10;
-        file.bytes(0, HEAD_BYTES).ok().map(|head| xxh3_64(&head))
-    }
-
-    /// Whether a file has the content of one of them.
+    /// Whether a file has the content of one of them, or is one of them and has grown.
     pub fn has(&self, file: &mut LogFile) -> bool {
-        History::head(file).is_some_and(|head| self.heads.contains(&head))
+        let Ok(bytes) = file.bytes(0, HEAD_BYTES) else { return false };
+        self.heads.contains(&xxh3_64(&bytes))
+            || prefix_hashes(file.inode, &bytes).any(|hash| self.heads.contains(&hash))
     }
+}
+
+/// Returns a hash of the content up to each line ending. It includes the inode, because files may begin with the same header.
+fn prefix_hashes(inode: u64, bytes: &[u8]) -> impl Iterator<Item = u64> {
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+    lines.scan(inode, |hash, line| {
+        *hash = xxh3_64_with_seed(line, *hash);
+        Some(*hash)
+    })
 }
 
 /// Opens the files of a log, the oldest first and the current one last: those that may have been rotated after its history, and those
@@ -178,11 +192,12 @@ fn without_reason(mark: &str) -> &str {
     parts.filter(|(_, reason)| REASONS.contains(reason)).map_or(mark, |(time, _)| time)
 }
 
-/// The number in `-8080-2026-12-22` may be part of another log's name.
-fn has_number_before_date(mark: &str) -> bool {
+/// An address, as in `-192.168.1.10`, or a port, as in `-8080-2026-12-22`, may be part of another log's name.
+fn is_only_a_time(mark: &str) -> bool {
     let numbers =
         Vec::from_iter(mark.split(|character: char| !character.is_ascii_digit()).filter(|digits| !digits.is_empty()));
-    matches!(numbers[..], [number, date, ..] if number.len() <= "65535".len() && date.len() >= "2026".len() && date.starts_with("20"))
+    numbers.iter().any(|number| number.len() >= "2026".len())
+        && !matches!(numbers[..], [number, date, ..] if number.len() <= "65535".len() && date.len() >= "2026".len() && date.starts_with("20"))
 }
 
 fn is_compressed_name(path: &Path) -> bool {
@@ -218,7 +233,7 @@ impl Name {
         let (stem, extension) = log.split_at(log.rfind('.').unwrap_or(log.len()));
         match name.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension)) {
             _ if name.strip_prefix(&*log).is_some_and(|mark| is_mark(mark, 1)) => Name::Rotated,
-            Some(mark) if is_mark(without_reason(mark), 8) && !has_number_before_date(mark) => Name::Rotated,
+            Some(mark) if is_mark(without_reason(mark), 8) && is_only_a_time(mark) => Name::Rotated,
             _ if name != log && name.contains(stem) && name.contains(extension) => {
                 Name::Similar(xxh3_64(name.replace(char::is_numeric, "").as_bytes()))
             }
@@ -252,6 +267,7 @@ mod tests {
             "error.log.1",
             "access-8080-2026-12-22T20-15-03.000.log",
             "access_2-20261222.log",
+            "access-192.168.1.10.log",
             "access-8080-2026-12-22T20-15-03.000-size.log.gz",
         ] {
             assert!(!is(name), "{name}");
