@@ -61,7 +61,14 @@ impl SourceManager for Manager {
             SourceAction::Pause => return self.pause(name, known.id).await.map(drop),
             SourceAction::Remove => return self.remove(name, known.id).await,
         };
-        self.definitions.change(|sources| find(sources, name, known.id).map(|source| resume(source, &earliest))).await
+        let resumed = self.definitions.change(|sources| {
+            let source = find(sources, name, known.id)?;
+            // The reader may have stored a divergence since the first check.
+            check_not_diverged(name, source)?;
+            resume(source, &earliest);
+            Ok(())
+        });
+        resumed.await
     }
 }
 

@@ -186,3 +186,19 @@ async fn a_late_event_does_not_hide_that_a_replay_is_incomplete() {
     assert!(found.warnings.concat().contains("may be incomplete"), "{found:?}");
     assert_eq!(found.counts.no_weight_field, 5);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_recreation_between_two_fetches_is_noticed() {
+    let world = World::new(1);
+    lock(&world.kafka).topic_id = 1;
+    let reader = world.reader();
+    let story = async {
+        world.produce(0..20);
+        world.reaches_the_end(&reader).await;
+        recreate(&world);
+        world.produce(20..80);
+    };
+    let (reason, ()) = timeout(PATIENCE, futures::future::join(reader.run(), story)).await.unwrap();
+    assert!(reason.contains("recreated"), "{reason}");
+    world.assert_counted(0..20);
+}
