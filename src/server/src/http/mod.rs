@@ -66,8 +66,8 @@ pub struct Endpoints {
 #[openapi(
     info(
         title = "Hourmark",
-        description = "Hourmark computes counts, averages, minimums, maximums and quantiles of response times per \
-                       app and UTC hour. Any node accepts any request. Errors are `application/problem+json` with a \
+        description = "Hourmark computes counts, errors and response-time statistics per app and route, by UTC \
+                       hour and minute. Any node accepts any request. Errors are `application/problem+json` with a \
                        stable `code`."
     ),
     servers((url = ".", description = "Relative to this document, so that it also works behind a proxy with a path prefix")),

@@ -19,7 +19,7 @@ pub fn endpoints(node: u64, bad_records: BadRecords) -> Endpoints {
 #[openapi(paths(list_bad_records), tags((name = "kafka", description = "Records from Kafka producers and topics")))]
 struct Api;
 
-/// List bad Kafka records
+/// Lists bad Kafka records.
 ///
 /// Returns a sample of the records that this node has rejected recently. Each node has its own sample, which an erasure clears.
 #[utoipa::path(get, path = "/v1/kafka/bad-records", tag = "kafka", responses(
