@@ -8,7 +8,6 @@ use super::network::Network;
 use super::server::Server;
 use super::types::{ApplyResult, Data, TypeConfig, leadership, log_id, position};
 use super::view::View;
-use super::watchdog;
 use crate::config::Config;
 use crate::log::{Admitted, GroupLog, RECORD_OVERHEAD_BYTES};
 use crate::transport::{Reply, Request};
@@ -23,7 +22,7 @@ use openraft::async_runtime::{Instant as _, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::metrics::RaftServerMetrics;
-use openraft::raft::ClientWriteResult;
+use openraft::raft::{ClientWriteResult, WriteOption};
 use openraft::{ChangeMembers, EmptyNode, Precondition, RaftMetrics, ReadPolicy, SnapshotPolicy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,7 +30,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 /// Wait before openraft is asked again to look how far the state is durable.
@@ -59,8 +57,6 @@ pub struct Group {
     applier: Applier,
     server: Server,
     network: Network,
-    /// The task of [`watchdog::watch`].
-    watchdog: JoinHandle<()>,
 }
 
 /// An entry that was appended, committed and applied here.
@@ -113,9 +109,8 @@ impl Group {
         let raft = raft.map_err(|error| io::Error::other(format!("cannot start Raft: {error}")))?;
         applier.set_opening(false);
         raft.run();
-        let watchdog = environment.tasks.spawn("watchdog", watchdog::watch(raft.clone()));
         let server = Server::new(context, id, raft.clone());
-        Ok(Group { id, node: context.node, raft, log, applier, server, network, watchdog })
+        Ok(Group { id, node: context.node, raft, log, applier, server, network })
     }
 
     pub fn id(&self) -> GroupId {
@@ -186,7 +181,7 @@ impl Group {
         let Some(room) = self.room_for(&payloads) else {
             return stream::iter(payloads).map(|_| Err(WriteError::NotNow)).boxed();
         };
-        match self.raft.client_write_many(payloads.into_iter().map(Data)).await {
+        match self.raft.client_write_many(payloads.into_iter().map(Data), WriteOption::default()).await {
             Ok(outcomes) => outcomes
                 .map(move |outcome| {
                     let _kept = &room;
@@ -311,7 +306,7 @@ impl Group {
     }
 
     /// As the leader, asks `to` to take over at once. The view shows whether it has. Fails without a transfer if `to` does not answer,
-    /// because after a transfer has begun this leader takes no writes until another one is elected.
+    /// because after a transfer has begun this leader takes no writes until the next election.
     pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
         let leadership = self.leadership().await.ok_or_else(|| io::Error::other("this node is not the leader yet"))?;
         assert_ne!(to, self.node, "group {} is handed over to its own leader", self.id());
@@ -374,7 +369,6 @@ impl Group {
 
     /// Stops taking part; what was acknowledged stays in the log. On return the state machine is left alone.
     pub async fn shutdown(&self) {
-        self.watchdog.abort();
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(group = %GroupLabel(self.id), %error, "a Raft task did not stop cleanly");
         }
@@ -409,8 +403,8 @@ impl Changes {
         self.metrics.changed().await.is_ok()
     }
 
-    /// Waits until role, vote or members may differ from those of the view last returned, which is much rarer. `false` when the
-    /// group has stopped.
+    /// Waits until role, vote or members may differ from those of the view last returned, which is much rarer on a leader. `false`
+    /// when the group has stopped.
     pub async fn next_role(&mut self) -> bool {
         if self.is_current { self.roles.changed().await.is_ok() } else { self.next().await }
     }
@@ -430,9 +424,8 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
         // of the defaults that is 1.14 to 1.4 s, which leaves time for the election within a second and a half.
         election_timeout_min: millis(config.election_timeout_min) * 7 / 8,
         election_timeout_max: millis(config.election_timeout_max) * 7 / 8,
-        // If it were on, a leader that lost unsynced entries in a power cut would resume its term and write other entries at their
-        // offsets, while a follower has kept the first ones: replicas would differ.
-        enable_leader_restore: Some(cluster_base::planted::has("leader-restore")),
+        // A restarted leader would campaign without a pre-vote, and disturb its successor.
+        enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // The first entries of a replica that begins anew may name it as the only voter, as it was long ago. It would elect itself,
         // and commit alone. [`Group::set_may_lead`] allows elections later.
@@ -446,7 +439,7 @@ fn raft_config(config: &Config, group: GroupId, is_whole: bool) -> io::Result<Ar
         max_in_snapshot_log_to_keep: u64::MAX,
         // Enough small entries to fill a read of the log.
         max_payload_entries: 4096,
-        backoff: "50ms 100ms 200ms ..1s".to_owned(),
+        backoff: Some("50ms 100ms 200ms ..1s".to_owned()),
         ..openraft::Config::default()
     };
     raft_config.validate().map(Arc::new).map_err(other)

@@ -1,12 +1,11 @@
-//! Consensus, by openraft. Only this folder uses it directly. It is pinned to 0.10.0-alpha.37: its interface changes between alphas, and
-//! with 0.10.2 the simulator does not find the planted bugs `leader-restore` and `hands-over-blindly`.
+//! Consensus, by openraft. Only this folder uses it directly. Its version is pinned, because its interface changes in patch releases.
 //!
 //! What safety rests on, and where it is ensured:
 //!
 //! - an entry is acknowledged after fsync on a majority: [`log_store`] completes an append after the log's fsync;
 //! - votes are durable before they are given and never reordered with entries: the log's promise;
-//! - a leader never resumes its leadership after a restart (`enable_leader_restore` is off): after a power cut it could write new
-//!   entries at offsets that a follower has already filled ([`group`]);
+//! - a leader never resumes its term after a restart, because after a power cut it could write new entries at offsets that a follower has
+//!   already filled: openraft's promise, which the simulator checks;
 //! - a vote is in the log before it is given, so that voters can confirm a leader by their log ([`confirmation`]);
 //! - a leadership is (term, node), positions carry both, and no two leaderships are equal;
 //! - a group that stops with an error stops the node, because a node that runs without it would serve nobody
@@ -15,11 +14,11 @@
 //! What openraft does that would do harm, and where that is prevented:
 //!
 //! - It puts a purge off while any stream may still read the entries, and under load a stream never ends: [`Group::purge`] ends them.
-//! - Asked to hand over, it takes no writes until another node leads, even if none can: [`Group::transfer`] asks that node first.
+//! - Asked to hand over, it takes no writes until the next election, even if the other node is gone: [`Group::transfer`] asks that node first.
 //! - It stops a group for good when an append fails: entries get room in the log before they are handed to it ([`server`]).
 //! - It can miss that a snapshot was triggered while it was looking at an earlier one: [`Group::purge`] triggers it again.
 //! - It publishes a new role before the metrics that have it: [`group::Changes`] waits for both.
-//! - It keeps ticking while the disk hangs, until its queue is full and it deadlocks: [`watchdog`] suspends the ticks.
+//! - It sends no heartbeat while the last one has no response, so one slow response could cause an election: [`network`] stops waiting.
 //! - It waits without a limit for an offset that a newer leader may have replaced: [`Group::read_index`] ends that.
 //! - It can read entries for a follower that were just purged: [`log_store`] then gives it none.
 //! - It elects a replica that begins anew and finds itself the only voter in its first entries: [`Group::set_may_lead`].
@@ -43,7 +42,6 @@ mod server;
 pub mod spool;
 mod types;
 mod view;
-mod watchdog;
 mod wire;
 
 #[cfg(test)]

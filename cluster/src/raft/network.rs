@@ -25,8 +25,8 @@ use futures::{FutureExt, Stream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use serde::Serialize;
@@ -146,14 +146,19 @@ impl Client {
         }
     }
 
-    fn append(&self, request: &Append) -> BoxFuture<'static, Result<Appended, Error>> {
+    fn append(&self, request: &Append, option: &RPCOption) -> BoxFuture<'static, Result<Appended, Error>> {
         let (append, body) = wire::split_append(request);
         let (lane, kind) = match self.is_heartbeat {
             true => (Lane::Control, message::HEARTBEAT),
             false => (Lane::Bulk, message::APPEND),
         };
         let pending = self.send(lane, kind, envelope::encode(&append), body, self.network.stall_timeout);
-        pending.map(answer).boxed()
+        if !self.is_heartbeat {
+            return pending.map(answer).boxed();
+        }
+        // The next heartbeat waits for this one. The request itself keeps its longer timeout, which would close the connection.
+        let limited = tokio::time::timeout(option.hard_ttl(), pending);
+        limited.map(|response| response.map_or_else(|late| Err(NetworkError::new(&late).into()), answer)).boxed()
     }
 
     fn observe(&self, answer: &Result<Appended, Error>) {
@@ -242,15 +247,11 @@ type StepResult = Result<SnapshotAnswer, StreamingError<TypeConfig>>;
 impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(
-        &mut self,
-        request: Append,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Error> {
-        stream_result(self.append(&request).await?).map(AppendEntriesResponse::from)
+    async fn append_entries(&mut self, request: Append, option: RPCOption) -> Result<AppendResult<TypeConfig>, Error> {
+        stream_result(self.append(&request, &option).await?)
     }
 
-    fn stream_append<'s, S>(&'s mut self, requests: S, _: RPCOption) -> AppendStream<'s>
+    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> AppendStream<'s>
     where
         S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
     {
@@ -259,7 +260,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let reading = ReadCursor::default();
         let (asked, answered) = (reading.clone(), reading.clone());
         let requests = entries_first(requests.fuse()).inspect(move |request| asked.begin(request));
-        let answers = requests.map(move |request| client.append(&request)).buffered(APPENDS_IN_FLIGHT);
+        let answers = requests.map(move |request| client.append(&request, &option)).buffered(APPENDS_IN_FLIGHT);
         let answers = answers.inspect(move |answer| answered.proceed(answer));
         let answers = answers.inspect(move |answer| client.observe(answer));
         let results = answers.map(|answer| answer.and_then(stream_result));
@@ -350,7 +351,7 @@ impl ReadCursor {
     }
 }
 
-type StreamItem = Result<StreamAppendResult<TypeConfig>, Error>;
+type StreamItem = Result<AppendResult<TypeConfig>, Error>;
 
 /// The results until `cut` is ready, then an error, after which openraft looks anew what the follower needs.
 fn until_cut<'s>(
@@ -391,11 +392,11 @@ where
 type AppendStream<'s> = BoxFuture<'s, Result<BoxStream<'s, StreamItem>, Error>>;
 
 /// openraft's view of a follower's answer.
-fn stream_result(answer: Appended) -> Result<StreamAppendResult<TypeConfig>, Error> {
+fn stream_result(answer: Appended) -> Result<AppendResult<TypeConfig>, Error> {
     match answer {
         Appended::Matches(at) => Ok(Ok(at.map(log_id))),
-        Appended::Conflict(at) => Ok(Err(StreamAppendError::Conflict(log_id(at)))),
-        Appended::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote.into()))),
+        Appended::Conflict(at) => Ok(Err(AppendError::Conflict { log_id: log_id(at), hint: None })),
+        Appended::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
         // Of an unreachable member openraft waits before it tries again.
         Appended::NoSpace => Err(unreachable(&io::Error::other("the follower's disk is full"))),
         Appended::Aborted => {

@@ -23,7 +23,7 @@ use cluster_base::environment::{Environment, lock};
 use cluster_base::label::GroupLabel;
 use cluster_base::{GroupId, LogPosition, NodeId, Offset, Term};
 use futures::{Stream, StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest};
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -144,7 +144,7 @@ impl Server {
     fn heartbeat(&self, header: &Bytes, reply: Reply) -> io::Result<()> {
         let request = wire::join_append(envelope::decode(header)?, Bytes::new())?;
         self.check_history(&request)?;
-        let (raft, previous) = (self.raft.clone(), request.prev_log_id);
+        let raft = self.raft.clone();
         // A new leader knows all that is committed only once an entry of its own is.
         let committed = request.leader_commit.as_ref().map(position);
         let committed = committed.filter(|committed| committed.term == Ballot::from(&request.vote).term);
@@ -152,11 +152,11 @@ impl Server {
         self.answer("heartbeat", reply, async move {
             let response = raft.append_entries(request).await;
             if let Some(committed) = committed
-                && matches!(response, Ok(AppendEntriesResponse::Success | AppendEntriesResponse::Conflict))
+                && matches!(response, Ok(Ok(_) | Err(AppendError::Conflict { .. })))
             {
                 lock(&heartbeats).note(came, committed.offset);
             }
-            response.map(|response| Appended::from(response.into_stream_result(previous, previous)))
+            response.map(Appended::from)
         });
         Ok(())
     }
@@ -169,8 +169,7 @@ impl Server {
             return Ok(());
         }
         // A deposed leader may well have such an entry, which was never committed. openraft refuses its request.
-        let own: Option<Ballot> = self.group_log.state().vote.as_deref().map(envelope::decode).transpose()?;
-        if own.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
+        if self.own_vote()?.is_some_and(|own| Ballot::from(&request.vote).term < own.term) {
             return Ok(());
         }
         let reason = divergence(&format!(
@@ -179,6 +178,10 @@ impl Server {
         ));
         self.environment.tasks.fail(reason.clone());
         Err(io::Error::other(reason))
+    }
+
+    fn own_vote(&self) -> io::Result<Option<Ballot>> {
+        self.group_log.state().vote.as_deref().map(envelope::decode).transpose()
     }
 
     /// Answers a leader whether this node still follows it.
@@ -194,7 +197,8 @@ impl Server {
         let request: VoteRequest = envelope::decode(header)?;
         let Some(reply) = self.without_lacking(&request, reply)? else { return Ok(()) };
         let raft = self.raft.clone();
-        self.answer("vote", reply, async move { raft.vote(request.into()).await.map(VoteAnswer::from) });
+        let request = request.for_voter(self.own_vote()?);
+        self.answer("vote", reply, async move { raft.vote(request).await.map(VoteAnswer::from) });
         Ok(())
     }
 
@@ -202,7 +206,8 @@ impl Server {
         let request: VoteRequest = envelope::decode(header)?;
         let Some(reply) = self.without_lacking(&request, reply)? else { return Ok(()) };
         let raft = self.raft.clone();
-        self.answer("pre-vote", reply, async move { raft.pre_vote(request.into()).await.map(VoteAnswer::from) });
+        let request = request.for_voter(self.own_vote()?);
+        self.answer("pre-vote", reply, async move { raft.pre_vote(request).await.map(VoteAnswer::from) });
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use crate::envelope::invalid;
 use bytes::Bytes;
 use cluster_base::LogPosition;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -156,12 +156,12 @@ pub fn join_append(append: Append, mut body: Bytes) -> io::Result<AppendEntriesR
     })
 }
 
-impl From<StreamAppendResult<TypeConfig>> for Appended {
-    fn from(result: StreamAppendResult<TypeConfig>) -> Appended {
+impl From<AppendResult<TypeConfig>> for Appended {
+    fn from(result: AppendResult<TypeConfig>) -> Appended {
         match result {
             Ok(matching) => Appended::Matches(matching.as_ref().map(position)),
-            Err(StreamAppendError::Conflict(at)) => Appended::Conflict(position(&at)),
-            Err(StreamAppendError::HigherVote(vote)) => Appended::HigherVote(Ballot::from(&vote)),
+            Err(AppendError::Conflict { log_id, .. }) => Appended::Conflict(position(&log_id)),
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(Ballot::from(&vote)),
         }
     }
 }
@@ -171,16 +171,22 @@ impl From<&openraft::raft::VoteRequest<TypeConfig>> for VoteRequest {
         VoteRequest {
             vote: Ballot::from(&request.vote),
             last: request.last_log_id.as_ref().map(position),
-            is_transfer: request.leadership_transfer,
+            is_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteRequest> for openraft::raft::VoteRequest<TypeConfig> {
-    fn from(request: VoteRequest) -> Self {
-        let mut vote_request = openraft::raft::VoteRequest::new(request.vote.into(), request.last.map(log_id));
-        vote_request.leadership_transfer = request.is_transfer;
-        vote_request
+impl VoteRequest {
+    /// Returns the request for a voter with this vote.
+    ///
+    /// The message does not say which leader has handed over, so a transfer overrides the lease of any leader that the voter follows.
+    /// That is safe, because no read relies on a lease.
+    pub fn for_voter(self, own: Option<Ballot>) -> openraft::raft::VoteRequest<TypeConfig> {
+        openraft::raft::VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: self.last.map(log_id),
+            leadership_transfer_from: own.filter(|_| self.is_transfer).map(Vote::from),
+        }
     }
 }
 

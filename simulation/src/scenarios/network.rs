@@ -15,11 +15,12 @@ pub(super) fn leader_isolated(seed: u64) -> Plan {
 
 pub(super) fn lost_while_balancing(seed: u64) -> Plan {
     let mut plan = Plan::new("lost-while-balancing", seed, 10_000);
-    plan.acked_within_ms = 2000;
+    // The lost node leads nothing yet, so no write may wait for an election.
+    plan.acked_within_ms = 1000;
     plan.partitions = 6;
     plan.load.pause_ms = 300;
     // Twenty seeds in a row try every tenth of a second between two rounds of balancing.
-    plan.at(2000 + seed % 20 * 300 % 2000, Fault::CutOff { who: Who::Node(2 + seed % 2), ms: 5000 })
+    plan.at(1000 + seed % 20 * 300 % 2000, Fault::CutOff { who: Who::Node(2 + seed % 2), ms: 5000 })
 }
 
 pub(super) fn leader_returns(seed: u64) -> Plan {
