@@ -294,7 +294,7 @@ mod tests {
             ("old/app.log.#", false),
         ] {
             let generations =
-                after_outage([&pattern.replace('#', "1"), &pattern.replace('#', "2")], &["app-errors.log"]).await;
+                after_outage([&pattern.replace('#', "1"), &pattern.replace('#', "2")], &[], &["app-errors.log"]).await;
             assert_eq!(
                 (generations.all.len(), generations.has_warned),
                 (2 + usize::from(is_found), !is_found),
@@ -313,24 +313,26 @@ mod tests {
             ["app.log.1", "app.log.2.xz"],
             ["app-2026-12-29.log", "app-2026-12-29 (1).log"],
         ] {
-            assert_eq!(after_outage(names, &[]).await.reported_patterns.len(), 1, "{names:?}");
+            assert_eq!(after_outage(names, &[], &[]).await.reported_patterns.len(), 1, "{names:?}");
         }
-        assert!(after_outage(["app.log.1", "app.log.2"], &["app-errors.log"]).await.reported_patterns.is_empty());
+        assert!(after_outage(["app.log.1", "app.log.2"], &["app-errors.log"], &[]).await.reported_patterns.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_growing_neighbor_is_not_read_although_its_name_fits_the_rotation() {
-        let generations = after_outage(["app-1.log", "app-2.log"], &["app-8080.log", "app-192.168.1.10.log"]).await;
+        let generations =
+            after_outage(["app-1.log", "app-2.log"], &["app-8080.log", "app-192.168.1.10.log"], &[]).await;
         assert_eq!(generations.all.len(), 3);
     }
 
-    /// Reads a line of `app.log`, which is then rotated to both names before the next survey. Meanwhile the neighbors grow.
-    async fn after_outage(names: [&str; 2], neighbors: &[&str]) -> Generations {
+    /// Reads a line of `app.log`, which is then rotated to both names before the next survey. Meanwhile the old neighbors grow,
+    /// and the new ones appear.
+    async fn after_outage(names: [&str; 2], old_neighbors: &[&str], new_neighbors: &[&str]) -> Generations {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         std::fs::create_dir(path("old")).unwrap();
         std::fs::write(path("app.log"), "first\n").unwrap();
-        for name in neighbors {
+        for name in old_neighbors {
             std::fs::write(path(name), "another log\n").unwrap();
         }
         let mut generations = Generations::new(path("app.log"), History::of(&path("app.log")).unwrap(), &[]);
@@ -341,7 +343,7 @@ mod tests {
             std::fs::rename(path("app.log"), path(name)).unwrap();
             std::fs::write(path("app.log"), format!("after {name}\n")).unwrap();
         }
-        for name in neighbors {
+        for name in old_neighbors.iter().chain(new_neighbors) {
             std::fs::write(path(name), "another log\nthat grows\n").unwrap();
         }
         for _ in 0..2 {
