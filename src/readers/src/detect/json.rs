@@ -1,0 +1,138 @@
+//! Detects how a JSON input holds its objects, and which of their fields make an event.
+
+use super::columns::choose;
+use super::plan::{Plan, Step};
+use super::{DetectError, HEAD_BYTES, Head, Origin, SAMPLED, SAMPLED_MAX, has_own_names};
+use crate::formats::objects::{self, Objects};
+use crate::json_members::entries;
+use crate::mapped::{Shape, lines};
+use crate::ndjson::LINE_BYTES_MAX;
+use crate::outcome::Statuses;
+use crate::stages::HELD_BYTES_MAX;
+use crate::stages::encoding::text;
+use serde::de::IgnoredAny;
+use std::borrow::Cow;
+use std::io::{BufRead, BufReader, Read};
+
+/// So many usual lines are refused one by one even if none is an event: that is no flood, and says more than one message.
+const FEW: usize = 20;
+
+impl<'a> Head<'a> {
+    /// An input that begins with an object.
+    pub(super) fn json(&self) -> Result<Plan, DetectError> {
+        let mut values = serde_json::Deserializer::from_slice(self.start()).into_iter::<IgnoredAny>();
+        let is_by_lines = match values.next() {
+            Some(Ok(_)) => {
+                let (first, rest) = self.start().split_at(values.byte_offset());
+                !first.contains(&b'\n')
+                    && !matches!(rest.iter().find(|byte| !matches!(byte, b' ' | b'\t')), Some(b'{' | b','))
+            }
+            // A broken first line of NDJSON is more than a brace.
+            _ => self.start()[0] == b'{' && self.lines().next().is_some_and(|line| line.trim_ascii().len() > 1),
+        };
+        let plain = match is_by_lines {
+            true => self.objects(""),
+            false => self.after(Step::JsonValues { opens_envelopes: false })?.objects("JSON objects"),
+        };
+        if plain.as_ref().is_ok_and(|plan| plan.has_event || !plan.layout.is_usual()) {
+            return plain;
+        }
+        let opened = self.after(Step::JsonValues { opens_envelopes: true })?;
+        let has_list = opened.bytes.len() > 1 && memchr::memmem::find(&self.bytes, b"[").is_some();
+        match opened.objects("a nested JSON array") {
+            Ok(plan) if has_list && plan.has_event => Ok(plan),
+            // One object that has many is an envelope, and the message is about those.
+            Err(unread) if has_list && self.after(Step::JsonValues { opens_envelopes: false })?.is_envelope() => {
+                Err(unread)
+            }
+            _ => plain,
+        }
+    }
+
+    /// Whether the first line goes on after the head, or has an array of objects and few other fields.
+    fn is_envelope(&self) -> bool {
+        let Some(first) = self.lines().next().map(text) else { return true };
+        let (mut has_list, mut others) = (false, 0);
+        entries(&first, &mut |_, value| match value.strip_prefix('[').map(str::trim_start) {
+            Some(elements) if elements.starts_with('{') => has_list = true,
+            _ => others += 1,
+        });
+        has_list && others < 3
+    }
+
+    /// An input with a JSON object a line. `name`: what it was before the steps; empty for NDJSON.
+    pub(super) fn objects(&self, name: &'static str) -> Result<Plan, DetectError> {
+        let recognised = self.sampled_objects(name);
+        let plan = recognised.as_ref().map_or_else(|error| error.plan.as_deref(), Some);
+        if plan.is_some_and(|plan| !plan.layout.is_usual()) {
+            return recognised;
+        }
+        self.at_named_fields().map_or(recognised, |head| head.sampled_objects(name))
+    }
+
+    /// The head that starts at the first line with all fields that the user has named, anywhere in the input.
+    ///
+    /// A log shipper's request may have megabytes of other log lines before its first event.
+    fn at_named_fields(&self) -> Option<Head<'a>> {
+        let mapping = &self.options.mapping;
+        let named = [&mapping.app, &mapping.time, &mapping.value].into_iter().flatten();
+        // Of `DATE+TIME`, the date is enough.
+        let fields: Vec<[&str; 2]> =
+            named.map(|name| [name.trim(), name.split(['+', ' ']).next().unwrap_or_default()]).collect();
+        if fields.is_empty() {
+            return None;
+        }
+        let staged = Plan { steps: self.steps.clone(), ..Plan::default() }.lines(self.input);
+        let mut reader = BufReader::new(staged.take(HELD_BYTES_MAX as u64));
+        let (mut bytes, mut lines_skipped) = (Vec::new(), 0);
+        while !lines(&bytes).any(|(_, line)| objects::has_fields(line, &fields)) {
+            lines_skipped += u64::from(bytes.ends_with(b"\n"));
+            bytes.clear();
+            reader.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes).ok().filter(|read| *read > 0)?;
+        }
+        // The caller gets the same error when it reads the input, and a last line that is cut short is only a bad sample.
+        let _ = reader.take(HEAD_BYTES as u64).read_to_end(&mut bytes);
+        Some(Head { bytes: Cow::Owned(bytes), is_whole: true, steps: self.steps.clone(), lines_skipped, ..*self })
+    }
+
+    /// Like [`Head::objects`], by the fields of the first lines alone.
+    fn sampled_objects(&self, name: &'static str) -> Result<Plan, DetectError> {
+        let is_few = self.lines().nth(FEW).is_none();
+        if self.lines().next().is_none() || (self.may_be_native() && self.lines().any(has_own_names)) {
+            let plan = self.usual(name);
+            return if plan.has_event || is_few { Ok(plan) } else { self.tried(plan) };
+        }
+        let shown_name = if name.is_empty() { "NDJSON" } else { name };
+        let mut why = None;
+        for count in [SAMPLED, SAMPLED_MAX] {
+            let Some((columns, tool)) = objects::sample(self.lines().take(count), self.options) else { continue };
+            let are_own = columns
+                .iter()
+                .all(|column| ["app_id", "timestamp", "response_time_ms"].contains(&column.name.as_str()));
+            match choose(&columns, tool, self.options) {
+                Ok(mut choice) => {
+                    // An option such as `exclude` must not change what native lines mean.
+                    if tool.is_none() && self.options.status.is_none() && self.lines().next().is_some_and(has_own_names)
+                    {
+                        choice = choice.defined_as(Statuses::Native);
+                    }
+                    return self.mapped(Shape::Objects(Objects::new(&columns, &choice)), &choice, shown_name);
+                }
+                Err(_) if is_few && self.may_be_native() && are_own => {
+                    return Ok(self.usual(name));
+                }
+                Err(unclear) => why = Some(unclear),
+            }
+        }
+        match why {
+            Some(why) => Err(DetectError::unclear((shown_name, why))),
+            None if is_few && self.may_be_native() => Ok(self.usual(name)),
+            None => self.tried(self.usual(name)),
+        }
+    }
+
+    /// Whether lines with the native names can be passed on as they are.
+    fn may_be_native(&self) -> bool {
+        self.options.is_empty() && !matches!(self.origin, Origin::Unwrapped)
+    }
+}

@@ -1,0 +1,61 @@
+//! Detects the plain text formats: Gatling's text log, other logs, and tables.
+
+use super::columns::{Choice, choose, tool_of};
+use super::plan::Plan;
+use super::{DetectError, Head};
+use crate::cells::record::shown;
+use crate::formats::table::HEADER_LINES_MAX;
+use crate::formats::{gatling, logs, table};
+use crate::mapped::Shape;
+use crate::stages::encoding::text;
+
+impl Head<'_> {
+    /// The plan for a text log; `None` if the lines are not one.
+    pub(super) fn log(&self, sample: &[&[u8]]) -> Option<Result<Plan, DetectError>> {
+        Some(match logs::recognise(sample, self.options)? {
+            Ok(logs::Recognised { log, choice, name }) => {
+                self.mapped(Shape::Log(log), &Choice { tool: None, ..choice }, &name)
+            }
+            Err(message) => Err(DetectError { message, plan: None }),
+        })
+    }
+
+    /// An input that is not JSON from its first byte on.
+    pub(super) fn words(&self, sample: &[&[u8]]) -> Result<Plan, DetectError> {
+        if let Some(columns) = gatling::columns(self.lines()) {
+            let choice = choose(&columns, tool_of(&columns), self.options)
+                .map_err(|why| DetectError::unclear((gatling::NAME, why)))?;
+            return self.mapped(Shape::Gatling(gatling::Lines::new(&choice)), &choice, gatling::NAME);
+        }
+        // The rows of a table may contain log messages, so an error is reported only if no other format fits.
+        let log = match self.log(sample) {
+            Some(Ok(plan)) => return Ok(plan),
+            log => log.and_then(Result::err),
+        };
+        let table = match table::recognise(&sample[..sample.len().min(HEADER_LINES_MAX + 10)], self.options) {
+            Some(Ok((table, choice))) => {
+                let name = table.name();
+                return self.mapped(Shape::Table(table), &choice, name);
+            }
+            Some(Err((name, why))) => Some(DetectError::unclear((self.origin.name_in_errors(name), why))),
+            None => None,
+        };
+        // Programs print a banner before their lines of JSON.
+        if (!self.options.mapping.is_empty() || self.lines().any(|line| line.starts_with(b"{\"")))
+            && let Ok(plan) = self.objects("")
+            && plan.has_event
+        {
+            return Ok(plan);
+        }
+        Err(log.or(table).unwrap_or_else(|| {
+            let first = shown(&text(sample.first().copied().unwrap_or(self.start())));
+            let what = if self.start().starts_with(b"<") {
+                "XML other than JMeter results"
+            } else {
+                "text in an unknown format"
+            };
+            let option = self.options.mapping.voice.option("log-format", "FORMAT");
+            DetectError::new(&format!("{what}, starting with {first}; send JSON, CSV with a header, or an access log. For another log, pass {option}"))
+        }))
+    }
+}

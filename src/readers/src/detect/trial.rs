@@ -1,0 +1,64 @@
+//! Builds the plan for a detected format, and tries it on the head of the input to see whether it finds an event.
+
+use super::columns::Choice;
+use super::plan::Plan;
+use super::{DetectError, Head, SAMPLED};
+use crate::cells::record::VALUE;
+use crate::layout::{Encoded, Layout};
+use crate::left_out::LeftOut;
+use crate::mapped::Shape;
+use crate::ndjson::exact_line;
+use hourmark_model::domain::TimeLimits;
+use std::collections::BTreeMap;
+
+impl Head<'_> {
+    pub(super) fn usual(&self, name: &str) -> Plan {
+        let has_event = self.lines().any(|line| matches!(exact_line(line, &TimeLimits::NONE), Ok(Some(_))));
+        Plan { steps: self.steps.clone(), layout: Layout::default(), name: name.to_owned(), has_event, vague: None }
+    }
+
+    pub(super) fn mapped(&self, shape: Shape, choice: &Choice, name: &str) -> Result<Plan, DetectError> {
+        let vague = (choice.is_vague && matches!(shape, Shape::Objects(_))).then(|| choice.names[VALUE].clone());
+        let layout = Layout::new(shape, choice, self.options, self.whole_lines())
+            .map_err(|why| DetectError::new(&format!("{}, but {why}", self.origin.name_in_errors(name))))?;
+        self.tried(Plan {
+            steps: self.steps.clone(),
+            layout,
+            name: choice.tool.unwrap_or(name).to_owned(),
+            has_event: false,
+            vague,
+        })
+    }
+
+    /// The plan, unless it refuses lines of the head and finds no event in it.
+    pub(super) fn tried(&self, mut plan: Plan) -> Result<Plan, DetectError> {
+        // As if it ended here: an open quote in the first row must not hide the events below it.
+        let records = plan.records(self.whole_lines(), true).lines;
+        // Most inputs show an event in their first lines.
+        let start = memchr::memchr_iter(b'\n', &records).nth(SAMPLED).map(|end| &records[..end]);
+        // A record that is left out shows the format as well as an event does, unless it is only a message.
+        let has_event = |(encoded, left_out): &(Encoded, BTreeMap<LeftOut, u64>)| {
+            encoded.events > 0 || left_out.keys().any(|kind| *kind != LeftOut::Message)
+        };
+        plan.has_event = start.is_some_and(|start| has_event(&plan.layout.encode_counting(start)));
+        if plan.has_event {
+            return Ok(plan);
+        }
+        let counted = plan.layout.encode_counting(&records);
+        plan.has_event = has_event(&counted);
+        let (encoded, _) = counted;
+        let Some(&(line, reason)) = encoded.rejections.listed.first().filter(|_| !plan.has_event) else {
+            return Ok(plan);
+        };
+        let title = plan.title(self.origin.name_in_errors(&plan.name));
+        let what = match plan.layout.describe() {
+            Some(fields) => format!("{title} ({fields})"),
+            None => title,
+        };
+        let why = encoded.rejections.message(line, reason);
+        let line = self.lines_skipped + line;
+        let message =
+            format!("the input looks like {what}, but its first lines contain no valid event. Line {line}: {why}");
+        Err(DetectError { message, plan: Some(Box::new(plan)) })
+    }
+}
