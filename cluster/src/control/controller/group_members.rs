@@ -1,0 +1,100 @@
+//! Changes the voters and learners of each group that this node leads, one step at a time, until they match the metadata.
+
+use super::{STEP_TIMEOUT, ticks};
+use crate::membership::reconcile::{Step, Wanted, next_step};
+use crate::membership::state::State;
+use crate::node::Node;
+use crate::partition::Replica;
+use cluster_base::history::{self, Observation};
+use cluster_base::label::GroupLabel;
+use cluster_base::{GroupId, LogPosition, NodeId};
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// Most voters of the metadata group: two failures are survived, and more would slow every decision.
+const METADATA_VOTERS_MAX: usize = 5;
+
+/// Changes the members of a group to those that it should have, whenever this node leads it; ends when the replica is closed.
+pub async fn tend(node: Arc<Node>, replica: Replica) {
+    let mut ticks = ticks(node.config().report_interval);
+    while !replica.is_closing() {
+        ticks.tick().await;
+        while replica.leading().is_some() {
+            let view = replica.view();
+            let Some(wanted) = wanted(&node.state(), replica.inner.group.id()) else { break };
+            let (is_alive, is_caught_up) = (|member| node.is_alive(member), |member| replica.is_caught_up(member));
+            let Some(step) = next_step(node.id(), &view, &wanted, is_alive, is_caught_up) else { break };
+            tracing::info!(group = %GroupLabel(replica.inner.group.id()), "{}", describe(&node, &step));
+            history::record(Observation::MembershipChanging { group: replica.inner.group.id() });
+            if matches!(step, Step::Finish) {
+                history::record(Observation::MembershipChangeResumed);
+            }
+            match timeout(STEP_TIMEOUT, apply(&replica, view.members_at, &step)).await {
+                // The next round shows whether the other node has taken over.
+                Ok(Ok(())) if matches!(step, Step::HandOver(_)) => break,
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => {
+                    tracing::debug!(group = %replica.inner.group.id(), ?step, %error, "a membership change failed");
+                    break;
+                }
+                Err(_) => break,
+            }
+        }
+    }
+}
+
+/// The log message for a step.
+fn describe(node: &Node, step: &Step) -> String {
+    match step {
+        Step::Finish => "finishing the previous leader's membership change".to_owned(),
+        Step::AddLearner(id) => format!("adding {} as a learner", node.label(*id)),
+        Step::SetVoters(voters) => {
+            let voters: Vec<String> = voters.iter().map(|id| node.label(*id).to_string()).collect();
+            format!("setting the voters to {}", voters.join(", "))
+        }
+        Step::RemoveLearner(id) => format!("removing the learner {}", node.label(*id)),
+        Step::HandOver(id) => format!("transferring leadership to {}", node.label(*id)),
+    }
+}
+
+/// Takes a step. `seen`: the entry that named the members when the step was decided; if there is a newer one, the step fails.
+async fn apply(replica: &Replica, seen: Option<LogPosition>, step: &Step) -> io::Result<()> {
+    let group = &replica.inner.group;
+    match step {
+        Step::Finish => group.finish_change(seen).await,
+        Step::AddLearner(node) => group.add_learner(seen, *node).await,
+        Step::SetVoters(voters) => group.set_voters(seen, voters).await,
+        Step::RemoveLearner(node) => group.remove_learner(seen, *node).await,
+        Step::HandOver(node) => group.transfer(*node).await,
+    }
+}
+
+/// The members that a group should have; `None` before the metadata says so.
+pub(super) fn wanted(state: &State, group: GroupId) -> Option<Wanted> {
+    let members = state.members();
+    match group.partition() {
+        Some(partition) => {
+            let voters: BTreeSet<NodeId> = state.placement.get(&partition)?.iter().copied().collect();
+            Some(Wanted { voters, learners: BTreeSet::new() })
+        }
+        None if members.is_empty() => None,
+        None => {
+            // Nodes that hold their share of partitions come first; others vote only while there are too few of them.
+            let takers = state.takers();
+            let in_order = takers.iter().chain(members.difference(&takers));
+            let count = metadata_voters(takers.len());
+            let voters: BTreeSet<NodeId> = in_order.copied().take(count).collect();
+            Some(Wanted { learners: members.difference(&voters).copied().collect(), voters })
+        }
+    }
+}
+
+/// The number of voters of the metadata group: two of two nodes, otherwise an odd number.
+pub(super) fn metadata_voters(nodes: usize) -> usize {
+    match nodes.min(METADATA_VOTERS_MAX) {
+        count @ (1 | 2) => count,
+        count => count - (count + 1) % 2,
+    }
+}

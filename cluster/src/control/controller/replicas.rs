@@ -1,0 +1,96 @@
+//! Decides which nodes hold the replicas of each partition, and when an unreachable node is replaced.
+//!
+//! The decisions are only proposed to the metadata group here. [`super::group_members`] applies them.
+
+use super::propose;
+use crate::membership::command::Command;
+use crate::membership::placement;
+use crate::membership::silence::Silence;
+use crate::membership::state::State;
+use crate::node::Node;
+use cluster_base::{NodeId, NodeState};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Gives the share of a node that was silent for too long to others, and lets one that is back have a share again. Returns whether a node
+/// is about to be replaced by a new one, which should get nothing else first.
+pub(super) async fn replace(
+    node: &Arc<Node>,
+    silence: &mut Silence,
+    newcomer_since: &mut Option<(usize, Instant)>,
+) -> bool {
+    let state = node.state();
+    let is_there = |member| node.is_alive(member) && node.is_reached(member);
+    silence.update(Instant::now(), state.members().into_iter().filter(|member| !is_there(*member)));
+    // A node that has only just entered may not have answered yet, and is waited for as long as any other.
+    let missed = silence.longer_than(node.config().alive_timeout, Instant::now());
+    let is_expected =
+        |member| is_there(member) || (!missed.contains(&member) && node.transport().last_answered(member).is_none());
+    let has_successor = has_newcomer(&state, is_expected) && !cluster_base::planted::has("replaces-the-living");
+    // Each node that enters begins the wait anew: an answer from before it came does not show that the sender still lives.
+    let entered = state.nodes.len();
+    let waiting = newcomer_since.filter(|(then, _)| *then == entered);
+    *newcomer_since = has_successor.then(|| waiting.unwrap_or_else(|| (entered, Instant::now())));
+    let since = newcomer_since.map(|(_, since)| since);
+    let after = if has_successor { Some(node.config().alive_timeout) } else { node.config().replace_after };
+    let Some(after) = after else { return false };
+    let silent = silence.longer_than(after, Instant::now());
+    if let Some((id, from, to)) = next_node_state(&state, &silent, is_there) {
+        match to {
+            NodeState::Away => {
+                tracing::warn!(node = %node.label(id), "moving the replicas of an unreachable node to other nodes")
+            }
+            _ => tracing::info!(node = %node.label(id), "a replaced node is reachable again and will get replicas"),
+        }
+        propose(node, &Command::SetStanding { id, from, to }).await;
+    }
+    // A node that has died a moment ago still counts as alive. So each that could be replaced has to answer once more.
+    let state = node.state();
+    let is_unsure = |id: &NodeId| *id != node.id() && node.transport().last_answered(*id) < since;
+    let may_go = |id: NodeId| {
+        next_node_state(&state, &BTreeSet::from([id]), |other| other != id && is_expected(other)).is_some()
+    };
+    has_successor && state.takers().into_iter().filter(|id| is_unsure(id) || !is_there(*id)).any(may_go)
+}
+
+/// Whether a node is about to get its first replicas. It should then take over those of a silent node first.
+pub(super) fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> bool {
+    let is_idle = |taker: &NodeId| is_there(*taker) && !state.placement.values().any(|holders| holders.contains(taker));
+    state.takers().iter().any(is_idle) && next_placement(state).is_some_and(|placement| placement != state.placement)
+}
+
+/// The target placement for the current nodes; `None` before there is a cluster.
+pub(super) fn next_placement(state: &State) -> Option<placement::Placement> {
+    let takers = state.takers();
+    let cluster = state.cluster.as_ref().filter(|_| !takers.is_empty())?;
+    Some(placement::plan(&state.placement, &takers, cluster.replication_factor.into()))
+}
+
+/// The node whose standing should change, and from what to what. A silent node keeps its share if no other node could take it: two
+/// replicas and a third that may come back are better than two.
+pub(super) fn next_node_state(
+    state: &State,
+    silent: &BTreeSet<NodeId>,
+    is_alive: impl Fn(NodeId) -> bool,
+) -> Option<(NodeId, NodeState, NodeState)> {
+    let replicas = usize::from(state.cluster.as_ref()?.replication_factor);
+    let is_back = |id: &NodeId| state.node_state(*id) == NodeState::Away && is_alive(*id);
+    if let Some(back) = state.members().into_iter().find(is_back) {
+        return Some((back, NodeState::Away, NodeState::Active));
+    }
+    let takers = state.takers();
+    let others = takers.iter().filter(|id| is_alive(**id)).count();
+    let gone = takers.into_iter().find(|id| silent.contains(id) && state.node_state(*id) == NodeState::Active)?;
+    (others >= replicas).then_some((gone, NodeState::Active, NodeState::Away))
+}
+
+/// Proposes a new placement if the nodes have changed.
+pub(super) async fn place(node: &Arc<Node>) {
+    let state = node.state();
+    let Some(placement) = next_placement(&state) else { return };
+    if placement != state.placement {
+        tracing::info!(nodes = state.takers().len(), "reassigning partitions to nodes");
+        propose(node, &Command::Place { base: state.placement_version, placement }).await;
+    }
+}

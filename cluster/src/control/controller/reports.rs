@@ -1,0 +1,91 @@
+//! The reports that each node sends to all other nodes: when they are sent, and how they are encoded.
+
+use super::ticks;
+use crate::config::Build;
+use crate::membership::state;
+use crate::node::Node;
+use crate::status::{Applied, Progress, Report};
+use crate::transport::{CallError, Lane, Request, Response};
+use crate::{envelope, message};
+use bytes::Bytes;
+use cluster_base::{GroupId, NodeId, NodeState};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a report of a leadership change is delayed to batch further ones: after an election one node may lead many partitions.
+const REPORT_DEBOUNCE: Duration = Duration::from_millis(20);
+
+/// Reports to the other nodes at each interval what this one leads, and soon after that has changed: nodes without a replica of a
+/// partition learn only so who leads it. Their answers say what their clocks show.
+pub async fn report(node: Arc<Node>) {
+    let mut ticks = ticks(node.config().report_interval);
+    let mut replies = FuturesUnordered::new();
+    let mut clocks = BTreeMap::new();
+    let (mut led, mut is_soon) = (node.leaderships.partitions(), false);
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {
+                is_soon = false;
+                clocks.clear();
+                replies.extend(send_reports(&node));
+            }
+            Ok(()) = led.changed(), if !is_soon => {
+                is_soon = true;
+                ticks.reset_after(REPORT_DEBOUNCE);
+            }
+            Some((peer, reply)) = replies.next() => {
+                let clock_ms = reply.ok().and_then(|reply| envelope::decode(&reply.header).ok());
+                let Some(clock_ms) = clock_ms else { continue };
+                clocks.insert(peer, (Instant::now(), Duration::from_millis(clock_ms)));
+                let clocks = clocks.values().map(|(at, clock)| *clock + at.elapsed());
+                node.environment().clock.compare(clocks.collect(), node.state().members().len());
+            }
+        }
+    }
+}
+
+/// This node's report, how far its log is durable, where it listens for other nodes, its build, its progress and its metadata.
+fn encode_report(node: &Node) -> Bytes {
+    let (log, build) = (node.context.log.synced(), &node.config().build);
+    let state = node.state();
+    let applied = Applied { placement_version: state.placement_version, settings_revision: state.features.revision };
+    envelope::encode(&(node.report(), log, &node.address.cluster, build, node.progress(), applied))
+}
+
+/// Decodes the last part of what [`encode_report`] has encoded.
+pub fn decode_applied(header: &[u8]) -> Option<Applied> {
+    envelope::decode::<(Report, u64, String, Build, Progress, Applied)>(header).ok().map(|(.., applied)| applied)
+}
+
+/// Decodes what [`encode_report`] has encoded. Older builds send and read only its first parts.
+pub fn decode_report(header: &[u8]) -> io::Result<(Report, u64, String, Build, Option<Progress>)> {
+    if let Ok((report, log, address, build, progress)) = envelope::decode(header) {
+        return Ok((report, log, address, build, Some(progress)));
+    }
+    if let Ok((report, log, address, build)) = envelope::decode(header) {
+        return Ok((report, log, address, build, None));
+    }
+    envelope::decode(header).map(|report| (report, 0, String::new(), Build::default(), None))
+}
+
+/// Sends the report to every other node. This also keeps the connections open.
+fn send_reports(node: &Node) -> Vec<impl Future<Output = (NodeId, Result<Response, CallError>)> + use<>> {
+    let header = encode_report(node);
+    let deadline = Instant::now() + node.config().stall_timeout;
+    // A removed node needs the reports to learn that it was removed.
+    let is_there = |id: NodeId, known: &state::Node| known.standing != NodeState::Left || node.is_alive(id);
+    let state = node.state();
+    let peers = state.nodes.iter().filter(|(id, known)| **id != node.id() && is_there(**id, known));
+    let calls = peers.map(|(id, _)| {
+        let (kind, group, header) = (message::REPORT, GroupId::METADATA, header.clone());
+        let request = Request { kind, group, header, body: Vec::new() };
+        let (id, reply) = (*id, node.transport().send(*id, Lane::Control, request, deadline));
+        async move { (id, reply.await) }
+    });
+    calls.collect()
+}
